@@ -1,4 +1,4 @@
-"""Files for import, as people have them: what they hold is told from their first bytes and name."""
+"""File formats for import and export. A format is detected from the first bytes and the name."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ _PACKED_OBJECTS = (*range(0x80, 0x90), 0xDE, 0xDF)
 _MAGIC = {
     b"PAR1": "parquet",
     b"ARROW1": "arrow",
-    b"\xff\xff\xff\xff": "arrow",  # a stream of it
+    b"\xff\xff\xff\xff": "arrow",  # the stream format
     b"SQLite format 3\0": "sqlite",
 }
 _ZIP = b"PK\x03\x04"
 _CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even without rows
-_NAMED = ("yaml", "csv", "tsv", "bson")  # formats that a name tells better than the first bytes
+_NAMED = ("yaml", "csv", "tsv", "bson")  # the extension is more reliable than the first bytes
 
 
 class ReadOptions(NamedTuple):
@@ -61,17 +61,19 @@ class ReadOptions(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The documents of a file, or for each that cannot be read an InputError. If that is a
-    DamageError, it is the last."""
+    """The documents of a file. An unreadable document is replaced by an InputError.
+
+    A DamageError is always the last value.
+    """
 
     values: Iterable[tuple[int, Any]]  # each with the number of its line, row or document
     unit: str = "line"
-    wrappers: Wrappers = EXTENDED  # what stands for values that the format does not have
+    wrappers: Wrappers = EXTENDED  # the notation for types that the format lacks
     notes: list[str] = []
 
 
 def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
-    """path: its name, "-" for standard input. opened: closes what is opened on the way."""
+    """Read a file. `path` is its name, or "-" for standard input. `opened` closes temporaries."""
     content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
     content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
@@ -97,12 +99,12 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
         if path == "-" or content is not file:
             path = temporary_copy(content, opened).name
         return Source(sqlite.rows(path, options.table), "row", {})
-    whole = seekable(content, opened)
+    stream = seekable(content, opened)
     notes: list[str] = []
     if format == "xlsx":
-        rows = excel.rows(whole, options.table, options.header, notes)
+        rows = excel.rows(stream, options.table, options.header, notes)
         return Source(_until_damage(rows), "row", {}, notes)
-    return Source(columnar.rows(whole, format, notes), "row", {}, notes)
+    return Source(columnar.rows(stream, format, notes), "row", {}, notes)
 
 
 def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
@@ -115,26 +117,26 @@ def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]
         yield number + 1, error
 
 
-def _delimited(whole: io.BufferedReader, start: bytes, options: ReadOptions) -> Source:
-    begin = whole.tell()
+def _delimited(stream: io.BufferedReader, start: bytes, options: ReadOptions) -> Source:
+    begin = stream.tell()
 
     def text() -> Text:
-        whole.seek(begin)
-        return Text(whole, start, options.encoding)
+        stream.seek(begin)
+        return Text(stream, start, options.encoding)
 
     table = delimited.Delimited(text, options.separator, options.header, options.choices)
     return Source(table.values(), wrappers={}, notes=table.notes)
 
 
 def _format(start: bytes, path: str) -> str:
-    """What a file holds, by its first bytes, and where those are text of any kind by its name."""
+    """Detect the format from the magic bytes, then from the extension, then from the content."""
     for magic, format in _MAGIC.items():
         if start.startswith(magic):
             return format
     if start.startswith(_ZIP):
         if b"xl/" in start or b"[Content_Types].xml" in start or path.lower().endswith("xlsx"):
             return "xlsx"
-        raise InputError("the file is compressed with zip: decompress it first")
+        raise InputError("zip archives are not supported. Extract the file first")
     named = format_of(path)
     if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
         raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")

@@ -30,9 +30,9 @@ def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
             except InputError as error:
                 yield number, error
             except RecursionError:
-                yield number, InputError("nested too deeply")
+                yield number, InputError("the document is nested too deeply")
     except bson.errors.InvalidBSON as error:
-        yield number + 1, DamageError(f"not BSON: {error}")
+        yield number + 1, DamageError(f"invalid BSON: {error}")
 
 
 def _to_builtin(value: Any) -> Any:

@@ -1,7 +1,7 @@
-"""Text cells as values: a column is numbers, truth values or dates where all its cells are.
+"""Infers column types. A column holds numbers, booleans or dates only if all of its cells do.
 
-Nothing is guessed. A number such as 1.234 and a date such as 03/04/2024 mean different things in
-different countries. Where the rest of the file does not tell which, the user is asked.
+A number such as 1.234 and a date such as 03/04/2024 mean different things in different countries.
+If the rest of the file does not resolve the ambiguity, the user must pass an option.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from velocity.py.cli.common.json_text import is_out_of_float_range, parse_time
 
 DATE_ORDERS = ("dmy", "mdy")
 
-_SPACES = "\u00a0\u202f"  # what spreadsheets put between thousands
-_WIDE = str.maketrans("\u2212－．，０１２３４５６７８９", "--.,0123456789")  # typeset, Japanese
+_SPACES = "\u00a0\u202f"  # thousands separators of spreadsheets
+_WIDE = str.maketrans("\u2212－．，０１２３４５６７８９", "--.,0123456789")  # non-ASCII forms
 _MONTHS = (
     "january february march april may june july august september october november december".split()
 )
 _CLOCK = r"(?:[T ]\d{1,2}:\d\d(?::\d\d(?:[.,]\d+)?)?(?:[ ]?[AaPp][Mm])?)?"
 
-# The kind of a cell is the group that matches all of it. Those with a digit in their name can be
-# read in two ways. A number with a leading zero, a plus, or more digits than fit is no number, and
-# a power or a special one only among others.
+# The kind of a cell is the name of the group that matches it. Kinds with a digit in their name are
+# ambiguous. A number with a leading zero, a plus sign or too many digits is text. The kinds `power`
+# and `special` count as numbers only in a column that also has other numbers.
 _KIND = re.compile(
     rf"""
-      (?P<whole>0|-?[1-9]\d{{0,18}})
+      (?P<integer>0|-?[1-9]\d{{0,18}})
     | (?P<point3>-?[1-9]\d{{0,2}}\.\d{{3}})
     | (?P<comma3>-?[1-9]\d{{0,2}},\d{{3}})
     | (?P<point>-?(?:\d*\.\d+(?:[eE][-+]?\d+)?|[1-9]\d{{0,2}}(?:[,{_SPACES}]\d{{3}})+\.\d+
@@ -38,7 +38,7 @@ _KIND = re.compile(
     | (?P<spaced>-?[1-9]\d{{0,2}}(?:[{_SPACES}]\d{{3}})+)
     | (?P<power>-?\d+[eE][-+]\d+)
     | (?P<special>-?(?:[Nn]a[Nn]|NAN|[Ii]nf(?:inity)?|INF(?:INITY)?))
-    | (?P<truth>[Tt]rue|TRUE|[Ff]alse|FALSE)
+    | (?P<boolean>[Tt]rue|TRUE|[Ff]alse|FALSE)
     | (?P<time>\d{{4}}-\d\d-\d\d[Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d+)?)?(?:[Zz]|[-+]\d\d:?(?:\d\d)?))
     | (?P<day2>\d{{1,2}}(?:/\d{{1,2}}/|-\d{{1,2}}-)\d{{4}}{_CLOCK})
     | (?P<short>\d{{1,2}}(?:/\d{{1,2}}/|-\d{{1,2}}-|\.\d{{1,2}}\.)\d\d{_CLOCK})
@@ -49,16 +49,16 @@ _KIND = re.compile(
     """,
     re.VERBOSE | re.ASCII,
 )
-_EXACT_MAX = 1 << 53  # floats keep whole numbers up to here
-_NUMBERS = {"whole", "point3", "comma3", "point", "comma", "spaced", "power", "special"}
+_EXACT_MAX = 1 << 53  # floats represent integers exactly up to this value
+_NUMBERS = {"integer", "point3", "comma3", "point", "comma", "spaced", "power", "special"}
 _DATES = {"day2", "dotted", "slashed", "month"}
-_WORD = re.compile(r"[^\s\d,'\"]{1,8}")  # may stand for no value, as n/a does
+_WORD = re.compile(r"[^\s\d,'\"]{1,8}")  # a possible null marker, such as n/a
 _DATE_NAME = re.compile(
     r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
 )
 _HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")  # dueDate has two words
-_SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet's days, from 1927 on
-_CUT = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number in a usual cell
+_SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet date, 1927 or later
+_ROUNDED = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number, rounded for display
 _DAY = re.compile(r"(\d+)[./-](\d+)[./-](\d+)(.*)", re.ASCII | re.DOTALL)
 _NAMED = re.compile(r"(?:(\d+)\.?[ -])?([A-Za-z]+)\.?,?[ -](?:(\d+),?[ ])?(\d{4})(.*)", re.DOTALL)
 # Spreadsheets may skip leading white space, and some accept full-width operators. A sign followed
@@ -69,15 +69,15 @@ Convert = Callable[[str], Any]
 
 
 class Choices(NamedTuple):
-    """What the user says of a file; None: the file must tell."""
+    """The user's options for a file. None means that the value is detected."""
 
     decimal: str | None = None
     dates: str | None = None
-    nulls: frozenset[str] = frozenset()  # cells that are as good as empty
+    nulls: frozenset[str] = frozenset()  # cells that are treated as empty
 
 
 def guarded(text: str) -> str:
-    """A text for a cell of CSV: an apostrophe before what a spreadsheet would calculate."""
+    """Prefix a CSV cell with an apostrophe if a spreadsheet would evaluate it as a formula."""
     return f"'{text}" if _FORMULA.match(text) else text
 
 
@@ -90,15 +90,15 @@ class Column:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.kinds: dict[str, tuple[int, str]] = {}  # each kind, with the first line and its cell
-        self._texts = self._values = 0  # how many cells are text, and how many are not
-        self._negatives = 0  # how many are numbers with a minus in an accountant's spelling
+        self.kinds: dict[str, tuple[int, str]] = {}  # the first line and cell of each kind
+        self._texts = self._values = 0  # the number of text cells, and of other cells
+        self._negatives = 0  # the number of negatives in accounting notation
         self._negative = 0, ""  # the first of them
-        self.blank = 0  # the first line whose cell has nothing but spaces
+        self.blank = 0  # the first line whose cell contains only spaces
         self.first_over_12 = self.second_over_12 = False
 
     def add(self, line: int, cell: str) -> None:
-        kind, text = "text", _typed(cell)
+        kind, text = "text", _ascii(cell)
         if not text:
             if cell and not self.blank:
                 self.blank = line
@@ -125,56 +125,60 @@ class Column:
         alone = kinds <= {"power", "special"} or self._values == self._negatives
         return kinds <= _NUMBERS and not alone
 
-    def doubt(self, converted: bool) -> str:
-        """What to say of a column that may be meant otherwise: a text of which half the cells or
-        more are something else, or numbers that people write for something else; "" for nothing."""
+    def note(self, converted: bool) -> str:
+        """Return a note if the column's type may not be the intended one, otherwise "".
+
+        That applies to a string column in which at least half of the cells have another type, and
+        to numbers that may have been rounded or may represent dates.
+        """
         if not converted and "short" in self.kinds and self._texts <= self._values:
             line, cell = self.kinds["short"]
             return (
-                f"column {self.name!r} stays text, since {cell!r} in line {line} does not say the "
-                "century; if it is a date, save it with four digits for the year"
+                f"column {self.name!r} is imported as strings because {cell!r} in line {line} has "
+                "a two-digit year. If it is a date, save it with a four-digit year"
             )
         if not converted and 0 < self._texts <= self._values:
             line, cell = self.kinds["text"]
-            what = f"column {self.name!r} stays text, since line {line} has {cell!r}"
-            return f"{what}; --null {cell} makes such cells null" if _WORD.fullmatch(cell) else what
+            note = f"column {self.name!r} is imported as strings because line {line} has {cell!r}"
+            if _WORD.fullmatch(cell):
+                return f"{note}. Use --null {cell} to import such cells as null"
+            return note
         if converted and self._negatives:
             line, cell = self._negative
             return f"column {self.name!r}: {cell!r} in line {line} is read as a negative number"
         if not (converted and self.numeric()):
             return ""
         line, cell = next(iter(self.kinds.values()))
-        if _CUT.fullmatch(cell):
+        if _ROUNDED.fullmatch(cell):
             return (
-                f"column {self.name!r}: a spreadsheet has cut the number in line {line} to {cell}; "
-                "if its last digits matter, save it there as a text or with the format 0"
+                f"column {self.name!r}: {cell} in line {line} appears to have been rounded by a "
+                "spreadsheet. To keep all digits, save the column as text or with number format 0"
             )
         found = _SERIAL.fullmatch(cell)
         if found and _DATE_NAME.search(_HUMP.sub(" ", self.name)):
             day = date(1899, 12, 30) + timedelta(int(found[1]))
             return (
-                f"column {self.name!r} has numbers; if they are a spreadsheet's dates ({cell} in "
-                f"line {line} would be {day}), save them there as dates"
+                f"column {self.name!r} is imported as numbers. If they are spreadsheet dates "
+                f"({cell} in line {line} would be {day}), save the column with a date format"
             )
         return ""
 
-    def looks(self, unit: str) -> str:
-        """What to say of a column of text whose cells all look like something else, "" if not."""
+    def text_cells_note(self, unit: str) -> str:
+        """Return a note if all text cells of a sheet's column look like other types, else ""."""
         if not self.kinds or self._texts or "short" in self.kinds:
             return ""
         line, cell = next(iter(self.kinds.values()))
         return (
-            f"column {self.name!r} stays text, as the file has it, though its cells look like "
-            f"other values ({unit} {line}: {cell!r}); in a CSV file of the sheet they are those"
+            f"column {self.name!r} is imported as strings because the sheet stores values such as "
+            f"{cell!r} ({unit} {line}) as text. To convert them, save the sheet as CSV"
         )
 
     def convert(self, decimal: str | None, dates: str | None) -> Convert | None:
-        """How to read a cell; None: it is text. Raises InputError for what can be read in two
-        ways."""
+        """Return the converter for the cells, or None for text. Raises InputError if ambiguous."""
         kinds = self.kinds.keys()
         if self.numeric():
             return self._number(decimal)
-        if kinds == {"truth"}:
+        if kinds == {"boolean"}:
             return lambda cell: cell.strip().lower() == "true"
         if kinds == {"time"}:
             return lambda cell: parse_time(cell.strip())
@@ -184,8 +188,8 @@ class Column:
 
     def _number(self, decimal: str | None) -> Convert | None:
         kinds = self.kinds.keys()
-        if kinds <= {"whole", "spaced"}:
-            return _whole
+        if kinds <= {"integer", "spaced"}:
+            return _integer
         comma, point = "comma" in kinds, "point" in kinds
         if comma and point:
             return None
@@ -194,13 +198,14 @@ class Column:
         if mark is None and three:
             line, cell = three
             raise InputError(
-                f"line {line}: {cell} in column {self.name!r} may be a number over a thousand or "
-                "one with three decimals: say --decimal , or --decimal ."
+                f"line {line}: {cell} in column {self.name!r} is ambiguous: it may have a decimal "
+                "mark or a thousands separator. Specify the decimal mark with --decimal , or "
+                "--decimal ."
             )
         if (mark == "," and point) or (mark == "." and comma):
             return None
-        if kinds <= {"whole", "spaced", "comma3" if mark == "." else "point3"}:
-            return _whole
+        if kinds <= {"integer", "spaced", "comma3" if mark == "." else "point3"}:
+            return _integer
         return lambda cell: _exact(cell, mark or ".")
 
     def _date(self, dates: str | None) -> Convert | None:
@@ -211,16 +216,18 @@ class Column:
         if not (self.first_over_12 or self.second_over_12) and dates is None:
             line, cell = self.kinds["day2"]
             raise InputError(
-                f"line {line}: {cell} in column {self.name!r} may begin with the day or with the "
-                "month: say --dates dmy or --dates mdy"
+                f"line {line}: {cell} in column {self.name!r} is ambiguous: it may start with the "
+                "day or the month. Use --dates dmy or --dates mdy"
             )
         day_first = self.first_over_12 or (not self.second_over_12 and dates == "dmy")
         return lambda cell: _iso(cell, day_first)
 
 
 def decimal_mark(columns: list[Column], choices: Choices, separator: str) -> str | None:
-    """The decimal mark of a file: as the user says, or as its numbers show. Where commas part the
-    columns, spreadsheets write a point."""
+    """Return the decimal mark that the user chose or that the numbers imply, or None.
+
+    Spreadsheets write a decimal point when the delimiter is a comma.
+    """
     if choices.decimal:
         return choices.decimal
     kinds = {kind for column in columns if column.numeric() for kind in column.kinds}
@@ -230,9 +237,9 @@ def decimal_mark(columns: list[Column], choices: Choices, separator: str) -> str
 
 
 def _checked(kind: str, text: str) -> str:
-    """The kind, unless the value cannot be what it looks like: then it is text."""
+    """Return `kind`, or "text" if the cell is not a valid value of that kind."""
     try:
-        if kind == "whole" and len(text) > 18 and not -(1 << 63) <= int(text) < 1 << 63:
+        if kind == "integer" and len(text) > 18 and not -(1 << 63) <= int(text) < 1 << 63:
             return "text"
         mark = {"point": ".", "comma": ","}.get(kind)
         if mark and is_out_of_float_range(text, _float(text, mark)):
@@ -250,61 +257,60 @@ def _checked(kind: str, text: str) -> str:
     return kind
 
 
-def _typed(cell: str) -> str:
-    """A cell with its digits and signs as a keyboard has them."""
+def _ascii(cell: str) -> str:
+    """Strip a cell, and convert its digits and signs to ASCII."""
     text = cell.strip()
     return text if text.isascii() else text.translate(_WIDE)
 
 
 def _minus_first(text: str) -> str:
-    """(3.25) and 3.25- as -3.25; other texts as they are. 2019- may be a year and later ones."""
+    """Convert (3.25) and 3.25- to -3.25. 2019- is unchanged: it may be an open range of years."""
     if text[:1] == "(" and text[-1:] == ")":
         return f"-{text[1:-1]}"
     return f"-{text[:-1]}" if text[-1:] == "-" and ("." in text or "," in text) else text
 
 
 def _parts(text: str) -> tuple[int, int, int, str]:
-    """The three numbers of a date, and what follows."""
+    """Return the three numbers of a date, and the text that follows them."""
     found = _DAY.fullmatch(text)
     assert found is not None
     first, second, third, clock = found.groups()
     return int(first), int(second), int(third), clock
 
 
-def _whole(cell: str) -> int:
+def _integer(cell: str) -> int:
     try:
         return int(cell)
-    except ValueError:  # another minus, or something between the thousands
-        return int(re.sub(f"[{_SPACES},.]", "", _minus_first(_typed(cell))))
+    except ValueError:  # another notation for the sign, or thousands separators
+        return int(re.sub(f"[{_SPACES},.]", "", _minus_first(_ascii(cell))))
 
 
 def _float(cell: str, mark: str) -> float:
     if mark == ",":
-        return float(re.sub(f"[{_SPACES}.]", "", _minus_first(_typed(cell))).replace(",", "."))
+        return float(re.sub(f"[{_SPACES}.]", "", _minus_first(_ascii(cell))).replace(",", "."))
     try:
         return float(cell)
     except ValueError:
-        return float(re.sub(f"[{_SPACES},]", "", _minus_first(_typed(cell))))
+        return float(re.sub(f"[{_SPACES},]", "", _minus_first(_ascii(cell))))
 
 
 def _exact(cell: str, mark: str) -> int | float:
-    """A float, but for a whole number that a float does not keep."""
+    """Convert to float, or to int if the cell is an integer that a float would round."""
     near = _float(cell, mark)
     if abs(near) < _EXACT_MAX or not near.is_integer():
         return near
-    digits = re.sub(f"[{_SPACES}{',.'.replace(mark, '')}]", "", _minus_first(_typed(cell)))
+    digits = re.sub(f"[{_SPACES}{',.'.replace(mark, '')}]", "", _minus_first(_ascii(cell)))
     found = _KIND.fullmatch(digits)
-    is_whole = found and found.lastgroup == "whole" and _checked("whole", digits) == "whole"
-    return int(digits) if is_whole and int(digits) != near else near
+    is_integer = found and found.lastgroup == "integer" and _checked("integer", digits) == "integer"
+    return int(digits) if is_integer and int(digits) != near else near
 
 
 def _iso(cell: str, day_first: bool) -> str:
-    """A date in one spelling, 2024-03-04, with the time of day as it stands there. Raises
-    ValueError."""
+    """Format a date as 2024-03-04, followed by its time of day, if any. Raises ValueError."""
     text = cell.strip()
     if named := _NAMED.fullmatch(text):
-        before, name, behind, last, clock = named.groups()
-        year, day = int(last), int(before or behind)
+        before, name, after, last, clock = named.groups()
+        year, day = int(last), int(before or after)
         month = 1 + next((n for n, full in enumerate(_MONTHS) if full.startswith(name.lower())), 12)
     else:
         day, month, year, clock = _parts(text)
@@ -316,16 +322,16 @@ def _iso(cell: str, day_first: bool) -> str:
 
 
 def _clock(text: str) -> str:
-    """A time of day on 24 hours, with two digits for each. Raises ValueError."""
+    """Format a time of day on the 24-hour clock, with a two-digit hour. Raises ValueError."""
     if not text:
         return ""
     hour, rest = text[1:].split(":", 1)
     number = int(hour)
     if rest[-1:].lower() == "m":
         if not 1 <= number <= 12:
-            raise ValueError("no hour before or after noon")
+            raise ValueError(f"hour must be between 1 and 12, got {number}")
         number = number % 12 + 12 * (rest[-2].lower() == "p")
         rest = rest[:-2].strip()
     if number > 23:
-        raise ValueError("no hour of a day")
+        raise ValueError(f"hour must be between 0 and 23, got {number}")
     return f"{text[0]}{number:02}:{rest}"

@@ -10,7 +10,7 @@ from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.streams import missing_library
 
-BATCH = 10_000  # rows that are in memory at once
+BATCH = 10_000  # rows in memory at a time
 
 _EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
 _END_OF_STREAM = (b"\xff\xff\xff\xff\0\0\0\0", b"\0\0\0\0")  # the second: before Arrow 0.15
@@ -29,33 +29,36 @@ def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, 
                 number += 1
                 yield number, document
     except (pyarrow.ArrowInvalid, OSError, EOFError) as error:
-        yield number + 1, DamageError(f"the {format} file is damaged: {error}")
+        yield number + 1, DamageError(f"the {format} file is truncated or corrupt: {error}")
 
 
 def _readable(field: Any, column: Any, notes: list[str]) -> Any:
-    """The column with times as Python has them. What does not come as it is meant is noted."""
+    """Cast nanosecond times to microseconds. Adds a note if a column loses precision or meaning."""
     import pyarrow
 
     kind, note = field.type, None
     extension = getattr(kind, "extension_name", None) or (field.metadata or {}).get(_EXTENSION)
     if extension and pyarrow.types.is_integer(getattr(kind, "storage_type", kind)):
         column = getattr(column, "storage", column)
-        note = f"column {field.name!r} has numbers that stand for other values, such as periods"
+        note = (
+            f"column {field.name!r} has an extension type, such as a pandas period, and is "
+            "imported as its underlying integers"
+        )
     elif getattr(kind, "unit", None) == "ns":
         if pyarrow.types.is_timestamp(kind):
             coarser = pyarrow.timestamp("us", kind.tz)
         else:
             coarser = (pyarrow.time64 if pyarrow.types.is_time(kind) else pyarrow.duration)("us")
-        whole, column = column, column.cast(coarser, safe=False)
-        if not column.cast(kind).equals(whole):
-            note = f"column {field.name!r} has nanoseconds, of which the microseconds are kept"
+        original, column = column, column.cast(coarser, safe=False)
+        if not column.cast(kind).equals(original):
+            note = f"column {field.name!r} has nanoseconds, which are truncated to microseconds"
     if note and note not in notes:
         notes.append(note)
     return column
 
 
 def _documents(batch: Any) -> list[Any]:
-    """Each row as a document, or as the error that it is none."""
+    """Convert each row to a document, or to an InputError if that fails."""
     try:
         return [to_field_value(row) for row in batch.to_pylist(maps_as_pydicts="strict")]
     except (InputError, ArithmeticError, LookupError, ValueError) as error:
@@ -63,7 +66,7 @@ def _documents(batch: Any) -> list[Any]:
             half = batch.num_rows // 2
             return _documents(batch.slice(0, half)) + _documents(batch.slice(half))
         known = isinstance(error, InputError)
-        return [error if known else InputError(f"a value cannot be read: {error}")]
+        return [error if known else InputError(f"cannot read a value: {error}")]
 
 
 def _batches(file: IO[bytes], format: str) -> Iterator[Any]:

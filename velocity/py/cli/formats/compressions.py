@@ -1,4 +1,4 @@
-"""Files that are compressed: read by their first bytes, written by their name."""
+"""Compressed files. Reading detects the codec from the first bytes, writing from the extension."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def decompressed(file: io.BufferedReader, path: str) -> io.BufferedReader:
         if start.startswith(magics):
             return buffered(_gzip(file) if ending == "gz" else _streams(file, *_codec(ending)))
         if _ending(path) == ending and any(magic.startswith(start) for magic in magics):
-            raise _damaged(_TRUNCATED)
+            raise _corrupt(_TRUNCATED)
     return file
 
 
@@ -46,15 +46,15 @@ def _ending(path: str) -> str:
     return path.lower().rpartition(".")[2]
 
 
-def _damaged(reason: object) -> DamageError:
-    return DamageError(f"the compressed file is damaged: {reason}")
+def _corrupt(reason: object) -> DamageError:
+    return DamageError(f"the compressed file is truncated or corrupt: {reason}")
 
 
 def _gzip(file: io.BufferedReader) -> Iterator[bytes]:
     try:
         yield from chunks_of(gzip.GzipFile(fileobj=file))
     except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise _damaged(error) from None
+        raise _corrupt(error) from None
 
 
 def _codec(ending: str) -> tuple[Callable[[], Any], type[Exception]]:
@@ -86,11 +86,11 @@ def _streams(
         stream = new_decompressor()
         while not stream.eof:
             if stream.needs_input and not data and not (data := file.read1(CHUNK)):
-                raise _damaged(_TRUNCATED)
+                raise _corrupt(_TRUNCATED)
             try:
                 content, data = stream.decompress(data, CHUNK), b""
             except corrupt as error:
-                raise _damaged(error) from None
+                raise _corrupt(error) from None
             yield content
         data = stream.unused_data
 
@@ -115,26 +115,26 @@ class _ZstdFrame:
 
 
 def _zstandard() -> Any:
-    """The library for it, before Python 3.14."""
+    """Import the zstandard package, which is needed before Python 3.14."""
     try:
         import zstandard
     except ImportError:
-        raise missing_library("a file compressed with zstd", "zstandard") from None
+        raise missing_library("zstd compression", "zstandard") from None
     return zstandard
 
 
 @contextmanager
 def compressed(file: IO[bytes], path: str) -> Iterator[IO[bytes]]:
-    """Where to write what comes into the file, compressed if its name ends so."""
+    """Yield a stream that writes to `file`, compressed if `path` has a compression extension."""
     ending = _ending(path)
     if ending not in ENDINGS:
         yield file
         return
-    with _packer(file, ending) as packer, io.BufferedWriter(_Stream(packer)) as stream:
+    with _compressor(file, ending) as compressor, io.BufferedWriter(_Stream(compressor)) as stream:
         yield stream
 
 
-def _packer(file: IO[bytes], ending: str) -> Any:
+def _compressor(file: IO[bytes], ending: str) -> Any:
     if ending == "gz":
         return gzip.GzipFile("", "wb", fileobj=file)
     if ending == "bz2":
@@ -149,14 +149,14 @@ def _packer(file: IO[bytes], ending: str) -> Any:
 
 
 class _Stream(io.RawIOBase):
-    """Passes on what is written. One cannot go back in it, as in gzip's file it seems."""
+    """A write-only wrapper that is not seekable. GzipFile claims to be, but cannot seek back."""
 
-    def __init__(self, packer: Any) -> None:
-        self._packer = packer
+    def __init__(self, compressor: Any) -> None:
+        self._compressor = compressor
 
     def writable(self) -> bool:
         return True
 
     def write(self, data: Any) -> int:
-        self._packer.write(data)
+        self._compressor.write(data)
         return len(data)

@@ -34,7 +34,7 @@ def to_field_value(value: Any) -> Any:
         return {_name(name): to_field_value(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [to_field_value(item) for item in value]
-    raise InputError(f"{type(value).__name__} {value!r} is no value of a document")
+    raise InputError(f"unsupported type {type(value).__name__}: {value!r:.80}")
 
 
 def _name(name: Any) -> str:
@@ -42,7 +42,7 @@ def _name(name: Any) -> str:
         return name
     if type(name) is int:
         return str(name)
-    raise InputError(f"{name!r} is no name of a field: a text is wanted")
+    raise InputError(f"field name must be a string or an integer, got {name!r:.80}")
 
 
 def number(value: Decimal) -> int | float:
@@ -53,5 +53,5 @@ def number(value: Decimal) -> int | float:
     if value.is_finite() and math.isinf(nearest):
         raise InputError(f"{value} is too large for a float")
     if value.is_finite() and Decimal(repr(nearest)) != value:
-        raise InputError(f"{value} has more digits than a float keeps: make it a text first")
+        raise InputError(f"{value} has more digits than a float can hold. Convert it to a string")
     return nearest

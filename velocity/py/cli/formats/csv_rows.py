@@ -1,4 +1,4 @@
-"""The reader and the writer of csv, made to take zero characters on Python 3.10, too."""
+"""csv.reader and csv.writer, with support for NUL characters on Python 3.10."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import IO, Any
 if sys.version_info >= (3, 11):
     reader, writer = csv.reader, csv.writer
 else:
-    _STAND_IN = "\ud800"  # half of a surrogate pair: no document has it
+    _STAND_IN = "\ud800"  # a lone surrogate, which no document can contain
 
     class reader:
         def __init__(self, lines: Iterable[str], **dialect: Any) -> None:
@@ -37,5 +37,5 @@ else:
             )
 
         def write(self, line: str) -> None:
-            """csv calls it with each row."""
+            """Receive a formatted row from csv.writer."""
             self._file.write(line.replace(_STAND_IN, "\0"))

@@ -1,6 +1,6 @@
-"""CSV and TSV as spreadsheets and people save them.
+"""Reads CSV and TSV files, including the variants that spreadsheets write.
 
-The file is read twice: first to find out what each column holds, then to give its rows.
+The file is read twice: first to infer the column types, then to yield the rows.
 """
 
 from __future__ import annotations
@@ -23,16 +23,17 @@ from velocity.py.cli.formats.header import (
     column_names,
     filled,
     header_row,
+    too_many_cells,
 )
 from velocity.py.cli.formats.streams import Text
 
 CELL_MAX = 1 << 24  # characters
 
-_SAMPLE = 1 << 16  # characters that show how columns are parted
-_SEPARATORS = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "a bar"}
+_SAMPLE = 1 << 16  # characters from which the delimiter is detected
+_SEPARATORS = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "a vertical bar"}
 
-Row = tuple[int, list[str]]  # the line in which it begins
-Read = tuple[int, list[str] | InputError]  # the same, or why it is none
+Row = tuple[int, list[str]]  # the row's first line, and its cells
+Read = tuple[int, list[str] | InputError]  # a Row, or the error for an invalid one
 
 
 class Delimited:
@@ -45,12 +46,12 @@ class Delimited:
         header: list[str] | None,
         choices: Choices,
     ) -> None:
-        """text: gives the file from its beginning, each time."""
+        """`text` returns the file from its beginning on each call."""
         csv.field_size_limit(CELL_MAX)
         self._text = text
         self._nulls = choices.nulls
         sample = _sample(text())
-        self._first_line = 1 + sample.lower().startswith("sep=")  # a line for Excel alone
+        self._first_line = 1 + sample.lower().startswith("sep=")  # Excel's delimiter hint
         self._separator = separator or _separator(sample)
         self._spaced = _is_spaced(sample, self._separator)
         self.notes: list[str] = []
@@ -73,9 +74,9 @@ class Delimited:
             yield error.line, DamageError(str(error))
 
     def _find_names(self) -> tuple[int, Names]:
-        """The last line before the data, and the names of the columns."""
+        """Return the last line before the data, and the column names."""
         first: list[Row] = []
-        with suppress(_Unreadable):  # said when the documents before it are stored
+        with suppress(_Unreadable):  # reported later, after the preceding rows are stored
             for line, cells in islice(self._rows(), SAMPLE_ROWS):
                 if isinstance(cells, InputError):
                     break
@@ -89,7 +90,7 @@ class Delimited:
     def _kinds(self, choices: Choices) -> list[Convert]:
         columns = [Column(name) for name in self._names]
         totals = Totals(len(columns))
-        held: Row | None = None  # the last row may sum up the others
+        held: Row | None = None  # held back, since it may be a totals row
         with suppress(_Unreadable):
             for line, cells in self._body():
                 if isinstance(cells, InputError):
@@ -104,17 +105,18 @@ class Delimited:
             _accumulate(columns, totals, held)
         mark = decimal_mark(columns, choices, self._separator)
         converts = [column.convert(mark, choices.dates) for column in columns]
-        doubts = [column.doubt(each is not None) for column, each in zip(columns, converts)]
-        self.notes += filter(None, doubts)
+        notes = [column.note(each is not None) for column, each in zip(columns, converts)]
+        self.notes += filter(None, notes)
         self.notes += [
-            f"column {column.name!r}: a cell of spaces, as in line {column.blank}, is read as null"
+            f"column {column.name!r}: cells with only spaces, as in line {column.blank}, are "
+            "imported as null"
             for column, each in zip(columns, converts)
             if column.blank and each
         ]
         return [each or unguarded for each in converts]
 
     def _body(self) -> Iterator[Read]:
-        """The rows below the names, each with a cell for every column; empty ones are left out."""
+        """Yield the non-empty rows below the header, each with one cell per column."""
         width = len(self._names)
         for line, cells in self._rows():
             if line <= self._header_line or line == self._totals_line:
@@ -122,7 +124,7 @@ class Delimited:
             if isinstance(cells, InputError):
                 yield line, cells
             elif len(cells) > width and any(map(str.strip, cells[width:])):
-                yield line, InputError(f"{len(cells)} cells, but {width} columns have names")
+                yield line, too_many_cells(len(cells), width)
             elif any(map(str.strip, cells)):
                 if self._nulls:
                     cells = ["" if cell.strip() in self._nulls else cell for cell in cells]
@@ -141,14 +143,14 @@ class Delimited:
             except StopIteration:
                 break
             except csv.Error as error:  # the next row begins on the next line
-                yield line, InputError(f"not a row of cells: {error}{self._rest(rows, line)}")
+                yield line, InputError(f"invalid CSV: {error}{self._rest(rows, line)}")
         if text.broken:
             raise _Unreadable(line, text.broken)
 
     def _rest(self, rows: Any, line: int) -> str:
-        """What to say of a row that takes in lines behind its own, as after a stray quote."""
+        """Describe the extent of a row that spans several lines, as after a stray quote."""
         last = rows.line_num + self._first_line - 1
-        return f" (it goes on to line {last})" if last > line else ""
+        return f" (the row continues to line {last})" if last > line else ""
 
 
 def _accumulate(columns: list[Column], totals: Totals, row: Row) -> None:
@@ -165,7 +167,7 @@ class _Unreadable(Exception):
 
 
 def separates(sample: str) -> bool:
-    """Whether a text looks like a table."""
+    """Return whether the text looks like a delimited table."""
     return max(_widths(sample, each)[0] for each in _SEPARATORS) > 1
 
 
@@ -177,37 +179,38 @@ def _sample(text: Text) -> str:
 
 
 def _separator(sample: str) -> str:
-    """What parts the cells: the one that gives most rows the same number of them."""
-    said = sample[4:5]
-    if sample.lower().startswith("sep=") and said.strip(" \n"):
-        return said
+    """Detect the delimiter: the one that gives the most rows the same number of cells."""
+    declared = sample[4:5]
+    if sample.lower().startswith("sep=") and declared.strip(" \n"):
+        return declared
     fits = {each: _widths(sample, each) for each in _SEPARATORS}
     best = max(share for width, share in fits.values() if width > 1) if separates(sample) else 0
     likely = [each for each, (width, share) in fits.items() if width > 1 and share == best]
     if len(likely) > 1:
-        what = " or ".join(_SEPARATORS[each] for each in likely)
-        raise InputError(f"cells may be parted by {what}: say which with --separator")
+        choices = " or ".join(_SEPARATORS[each] for each in likely)
+        raise InputError(f"the delimiter may be {choices}. Specify it with --separator")
     if not likely and _is_aligned(sample):
         raise InputError(
-            "cells may be parted by spaces: say --separator ' ', or --separator , for one column"
+            "the columns may be separated by spaces. Use --separator ' ' if so, or --separator , "
+            "for a single column"
         )
     return likely[0] if likely else ","
 
 
 def _is_spaced(sample: str, separator: str) -> bool:
-    """Whether a space follows each separator, as in prose, or any number of them part the cells."""
+    """Return whether to skip spaces after a delimiter: it is a space, or one always follows it."""
     spaced, quoted = sample.count(separator + " "), sample.count(separator + '"')
     return separator == " " or (spaced > 0 and sample.count(separator) == spaced + quoted)
 
 
 def _is_aligned(sample: str) -> bool:
-    """Whether all rows have the same number of words, more than two: names have two."""
+    """Return whether all rows have the same number of words. Two words may be a person's name."""
     words = [len(line.split()) for line in sample.split("\n")[:-1] if line.strip()]
     return len(words) > 1 and min(words) == max(words) > 2
 
 
 def _widths(sample: str, separator: str) -> tuple[int, float]:
-    """The usual number of cells in a row, and the share of rows that have it."""
+    """Return the most common number of cells per row, and the fraction of rows that have it."""
     lines = sample.split("\n")[: -1 if len(sample) >= _SAMPLE else None]
     try:
         rows = reader(io.StringIO("\n".join(lines)), delimiter=separator)
@@ -226,7 +229,7 @@ def _lines(text: Text) -> Iterator[str]:
         lines = (held + piece).split("\n") if "\n" in piece else [held + piece]
         held = lines.pop()
         if len(held) > CELL_MAX:
-            raise _Unreadable(0, f"a line of more than {CELL_MAX >> 20} million characters")
+            raise _Unreadable(0, f"a line has more than {CELL_MAX >> 20} million characters")
         for line in lines:
             yield line + "\n"
     if held and not text.broken:

@@ -19,8 +19,10 @@ from velocity.py.cli.formats.header import (
     column_names,
     filled,
     header_row,
+    too_many_cells,
 )
 from velocity.py.cli.formats.streams import missing_library
+from velocity.py.cli.formats.tables import not_found
 
 
 def rows(
@@ -30,7 +32,7 @@ def rows(
     try:
         yield from _rows(file, table, header, notes)
     except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # XML parsers: SyntaxError
-        raise DamageError(f"the xlsx file is damaged: {error}") from None
+        raise DamageError(f"the xlsx file is truncated or corrupt: {error}") from None
 
 
 def _rows(
@@ -39,11 +41,11 @@ def _rows(
     try:
         import openpyxl
     except ImportError:
-        raise missing_library("an Excel file", "openpyxl") from None
+        raise missing_library("reading an Excel file", "openpyxl") from None
     try:
         book = openpyxl.load_workbook(file, read_only=True, data_only=True)
     except Exception as error:  # zipfile and XML errors, or KeyError
-        raise InputError(f"no Excel workbook: {error}") from None
+        raise InputError(f"not a valid Excel workbook: {error}") from None
     sheet = _sheet(book, table)
     sheet.reset_dimensions()  # some programs write wrong dimensions
     first = list(islice(sheet.iter_rows(values_only=True), SAMPLE_ROWS))
@@ -72,11 +74,11 @@ def _rows(
         notes.append(totals.note("row", previous[0]))
     elif previous:
         yield previous[0], _document(names, previous[1])
-    notes += filter(None, (column.looks("row") for column in texts))
+    notes += filter(None, (column.text_cells_note("row") for column in texts))
     if blank and (coordinate := _uncalculated(sheet, openpyxl.load_workbook(file, read_only=True))):
         notes.append(
-            f"formulas that were never calculated are null, as the one in {coordinate}: open the "
-            "file in a spreadsheet and save it"
+            f"formulas without a calculated value, as in {coordinate}, are imported as null. To "
+            "calculate them, open the file in a spreadsheet program and save it"
         )
 
 
@@ -110,7 +112,7 @@ def _value(cell: Any) -> Any:
 def _document(names: Names, cells: list[Any]) -> dict[str, Any] | InputError:
     try:
         if filled(cells[len(names) :]):
-            raise InputError(f"{len(cells)} cells, but {len(names)} columns have names")
+            raise too_many_cells(len(cells), len(names))
         cells += [None] * (len(names) - len(cells))
         return names.document(map(to_field_value, cells))
     except InputError as error:
@@ -121,12 +123,12 @@ def _sheet(book: Any, table: str | None) -> Any:
     names = book.sheetnames
     if table is not None:
         if table not in names:
-            raise InputError(f"there is no sheet {table!r}, but {', '.join(map(repr, names))}")
+            raise not_found("sheet", table, names)
         return book[table]
     used = [sheet for sheet in book.worksheets if _has_rows(sheet)]
     if len(used) > 1:
         titles = ", ".join(repr(sheet.title) for sheet in used)
-        raise InputError(f"several sheets have rows ({titles}): say which with --table")
+        raise InputError(f"more than one sheet has data ({titles}). Select one with --table")
     return used[0] if used else book.worksheets[0]
 
 

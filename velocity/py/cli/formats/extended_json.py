@@ -1,4 +1,4 @@
-"""What MongoDB's tools write for values that JSON does not have: its Extended JSON, old and new.
+"""MongoDB Extended JSON, versions 1 and 2: the notation of its tools for types that JSON lacks.
 
 https://github.com/mongodb/specifications/blob/master/source/extended-json/extended-json.md
 """
@@ -18,7 +18,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 def _date(inner: Any) -> datetime:
-    """RFC 3339, or milliseconds since 1970."""
+    """Parse an RFC 3339 string, or milliseconds since 1970."""
     if isinstance(inner, str):
         return parse_time(inner)
     return _EPOCH + timedelta(milliseconds=int(_long(inner)))
@@ -29,7 +29,7 @@ def _long(inner: Any) -> int:
 
 
 def _binary(inner: Any) -> bytes | str:
-    """A UUID is a text, as in a dump."""
+    """Decode binary data. A UUID becomes a string, as it does in a BSON file."""
     if isinstance(inner, str):
         return base64.b64decode(inner, validate=True)
     data = base64.b64decode(inner["base64"], validate=True)
@@ -41,7 +41,7 @@ def _timestamp(inner: Any) -> datetime:
 
 
 def _unknown(inner: Any) -> None:
-    raise ValueError("documents have no such values")
+    raise ValueError("unsupported type")
 
 
 EXTENDED: Wrappers = {

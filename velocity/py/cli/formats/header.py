@@ -1,7 +1,7 @@
-"""Where the rows of a table begin and end.
+"""Finds the header and the end of a table's data.
 
-People put titles, notes and empty rows above the names of the columns, units below them, and totals
-at the end.
+A table may have titles, notes and empty rows above its header, a row of units below the header, and
+a row of totals at the end.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 from velocity.py.cli.common.errors import InputError
 
-SAMPLE_ROWS = 100  # in which the names of the columns are looked for
+SAMPLE_ROWS = 100  # rows that are searched for the header
 
 _NUMBER = re.compile(r"[-+]?\d[\d.,]*|\d+[./-]\d+[./-]\d+", re.ASCII)
 _YEAR = re.compile(r"(?:19|20)\d\d", re.ASCII)
@@ -28,23 +28,27 @@ def filled(cells: Sequence[object]) -> int:
 
 
 def header_row(rows: Sequence[Sequence[object]], notes: list[str]) -> tuple[int, int]:
-    """The index of the row with the names, among the first rows of a file, and that of the last row
-    before the data. The names stand in the first one that is more than half as full as the fullest.
-    notes: gets what is left out."""
+    """Return the indexes of the header and of the last row before the data.
+
+    The header is the first row with more than half as many values as the fullest row. Skipped rows
+    are reported in `notes`.
+    """
     widest = max(map(filled, rows), default=0)
     at = next((n for n, cells in enumerate(rows) if filled(cells) * 2 > widest), 0)
     if above := sum(filled(cells) > 0 for cells in rows[:at]):
-        notes.append(f"rows left out above the names of the columns: {above}")
+        notes.append(f"skipped {above} {'row' if above == 1 else 'rows'} above the header")
     if not _has_units(rows[at + 1 :]):
         return at, at
     units = " ".join(str(cell).strip() for cell in rows[at + 1] if filled([cell]))
-    notes.append(f"a row of units left out below the names of the columns: {units}")
+    notes.append(f"skipped a row of units below the header: {units}")
     return at, at + 1
 
 
 def _has_units(rows: Sequence[Sequence[object]]) -> bool:
-    """Whether the first of the rows says what the others are measured in: it has a word where they
-    have numbers, and nothing in a column that all of them fill."""
+    """Return whether the first row holds the units of the others.
+
+    Such a row has words where the others have numbers, and is empty in a column that they all fill.
+    """
     if len(rows) < 2 or not filled(rows[0]):
         return False
     units, *others = rows
@@ -64,8 +68,8 @@ def _has_digit(text: str) -> bool:
 
 
 class Totals:
-    """Tells whether the last row of a table sums up the others: it is named so, and leaves a column
-    empty that all of them fill."""
+    """Detects a totals row: it has a label such as "Total", and is empty in a column that all other
+    rows fill."""
 
     def __init__(self, width: int) -> None:
         self._filled = [0] * width
@@ -89,18 +93,18 @@ class Totals:
 
     @staticmethod
     def note(unit: str, line: int) -> str:
-        return f"a row of totals left out at the end ({unit} {line})"
+        return f"skipped a row of totals at the end ({unit} {line})"
 
 
 class Names(list[str]):
-    """The names of columns. unnamed: those of columns that have none, by their number."""
+    """The column names. `unnamed` lists the names generated for columns that have none."""
 
     def __init__(self, names: Sequence[str], unnamed: Sequence[str] = ()) -> None:
         super().__init__(names)
         self._unnamed = unnamed
 
     def document(self, values: Iterable[Any]) -> dict[str, Any]:
-        """A row. A column without a name counts where it has a value."""
+        """Convert a row to a document. An unnamed column is included only if it has a value."""
         fields = dict(zip(self, values))
         for name in self._unnamed:
             if fields.get(name) is None:
@@ -108,20 +112,25 @@ class Names(list[str]):
         return fields
 
 
+def too_many_cells(cells: int, columns: int) -> InputError:
+    """Return the error for a row that is wider than the header."""
+    return InputError(f"the row has {cells} cells, but the header has only {columns}")
+
+
 def column_names(cells: Sequence[object], line: int) -> Names:
-    """The names of the columns, as many as there are. Raises InputError."""
+    """Return the column names in a header row. Raises InputError if the row is not a header."""
     names = ["" if cell is None else " ".join(str(cell).split()) for cell in cells]
     while names and not names[-1]:
         names.pop()
     for number, name in enumerate(names, 1):
         if "\0" in name:
-            raise InputError(f"line {line}: the file is not text: a column's name has a zero byte")
+            raise InputError(f"line {line}: not a text file: a column name contains a NUL byte")
         if _NUMBER.fullmatch(name) and not _YEAR.fullmatch(name):
             raise InputError(
-                f"line {line}: {name!r} stands where a column's name is wanted; if the file has no "
-                "names, give them with --header, as in --header id,name,age"
+                f"line {line}: expected a column name, got {name!r}. If the file has no header, "
+                "name the columns with --header, such as --header id,name,age"
             )
         if name and name in names[: number - 1]:
-            raise InputError(f"line {line}: two columns are named {name!r}: rename one")
+            raise InputError(f"line {line}: duplicate column name {name!r}. Rename one column")
     numbered = {n: f"column {n}" for n, name in enumerate(names, 1) if not name}
     return Names([name or numbered[n] for n, name in enumerate(names, 1)], list(numbered.values()))

@@ -1,6 +1,6 @@
-"""JSON as people save it, and msgpack.
+"""Reads JSON and msgpack.
 
-JSON values stand a line each, over several lines or in an array.
+JSON values may be on one line each, span several lines, or be the items of an array.
 """
 
 from __future__ import annotations
@@ -15,31 +15,31 @@ from velocity.py.cli.common.errors import DamageError, InputError
 from velocity.py.cli.common.json_text import DECODER
 from velocity.py.cli.formats.streams import Text, chunks_of, missing_library
 
-VALUE_MAX = 1 << 28  # characters of one value: a document of 16 MiB, however it is written
+VALUE_MAX = 1 << 28  # characters per value: enough for a 16 MiB document in any notation
 
-_TOKEN_MAX = 16  # characters of a number's sign or a name that may be cut, but for strings
+_TOKEN_MAX = 16  # an error this close to the end of the window may be an incomplete token
 _SPACE = re.compile(r"[\s\ufeff]*")
 
 
 def values(text: Text) -> Iterator[tuple[int, Any]]:
-    """Each value with the number of its line."""
+    """Yield each value with its line number."""
     return _Json(text).values()
 
 
 def decoded(data: bytes, otherwise: str) -> str:
-    """Decode text from a pipe: UTF-16 or UTF-32 if it looks so, else the terminal's encoding."""
+    """Decode text from a pipe as UTF-16 or UTF-32 if detected, else in the encoding `otherwise`."""
     encoding = json.detect_encoding(data)
     return data.decode(otherwise if encoding == "utf-8" else encoding)
 
 
 class _Json:
-    """Reads a file through a window of text that is as large as one value needs."""
+    """Reads a file through a sliding window that grows to hold one value."""
 
     def __init__(self, text: Text) -> None:
         self._source = text
         self._text = ""
-        self._at = 0  # what is before it was read
-        self._line = 1  # of that place
+        self._at = 0  # the read position in `_text`
+        self._line = 1  # the line number at that position
 
     def values(self) -> Iterator[tuple[int, Any]]:
         while True:
@@ -62,7 +62,7 @@ class _Json:
                 return
 
     def _next_object(self) -> bool:
-        """Go on behind what cannot be read, at the next line that begins an object."""
+        """Skip invalid input up to the next line that starts an object. Return False at the end."""
         while (at := self._text.find("\n{", self._at)) < 0:
             self._move(max(self._at, len(self._text) - 1))
             if not self._fill():
@@ -71,7 +71,7 @@ class _Json:
         return True
 
     def _items(self) -> Iterator[tuple[int, Any]]:
-        """The items of an array, which may be larger than memory."""
+        """Yield the items of an array, which may be larger than memory."""
         self._move(self._at + 1)
         if self._take("]"):
             return
@@ -80,7 +80,7 @@ class _Json:
             if self._take("]"):
                 return
             if not self._take(","):
-                raise self._unreadable("a comma is missing", self._at)
+                raise self._unreadable("missing comma", self._at)
         raise self._unreadable("", self._at)
 
     def _take(self, character: str) -> bool:
@@ -100,7 +100,7 @@ class _Json:
                 if not (near_end or error.msg.startswith("Unterminated")) or not self._fill():
                     raise self._unreadable(error.msg, error.pos) from None
             except RecursionError:
-                raise InputError("not JSON: nested too deeply") from None
+                raise InputError("invalid JSON: nested too deeply") from None
         line = self._line
         self._move(end)
         return line, value
@@ -123,10 +123,10 @@ class _Json:
         self._at = at
 
     def _fill(self) -> bool:
-        """Read as much again as the window holds, so that a long value is not parsed too often."""
+        """Double the window, so that a long value is parsed only a few times."""
         held = len(self._text) - self._at
         if held > VALUE_MAX:
-            raise InputError(f"a document of more than {VALUE_MAX >> 20} million characters")
+            raise InputError(f"the document has more than {VALUE_MAX >> 20} million characters")
         parts, size = [self._text[self._at :]], 0
         while size <= held and (piece := self._source.read()) is not None:
             parts.append(piece)
@@ -136,19 +136,19 @@ class _Json:
         return size > 0
 
     def _unreadable(self, why: str, at: int) -> InputError:
-        """Says what stands there, which is what one looks for."""
+        """Return a syntax error that quotes the text at position `at`."""
         if self._source.broken:
             return InputError(self._source.broken)
-        there = self._text[at : at + 30].split("\n")[0]
-        if not there or why.startswith("Unterminated"):
-            return InputError("not JSON: the text ends inside a document")
-        if at == self._at and there[0] == "]":
-            return InputError("not JSON: a document is missing between ',' and ']'")
+        excerpt = self._text[at : at + 30].split("\n")[0]
+        if not excerpt or why.startswith("Unterminated"):
+            return InputError("invalid JSON: the document is incomplete")
+        if at == self._at and excerpt[0] == "]":
+            return InputError("invalid JSON: expected a document before ']'")
         if at == self._at and why == "Expecting value":
-            return InputError(f"not JSON: a document begins with {{, not with {there!r}")
+            return InputError(f"invalid JSON: a document must start with '{{', got {excerpt!r}")
         lines = self._text.count("\n", self._at, at)
         where = f" in line {self._line + lines}" if lines else ""
-        return InputError(f"not JSON: {why}{where}, at {there!r}")
+        return InputError(f"invalid JSON: {why.removesuffix(' at')}{where}, at {excerpt!r}")
 
 
 def msgpack() -> Any:
@@ -160,15 +160,15 @@ def msgpack() -> Any:
 
 
 def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
-    """Each object of a msgpack file with its number."""
-    unknown: list[int] = []  # types of extensions in an object
+    """Yield each object of a msgpack file with its number."""
+    unknown: list[int] = []  # the extension types in the current object
     objects = msgpack().Unpacker(
         raw=False, ext_hook=lambda code, _: unknown.append(code), timestamp=3
     )
-    number, size, whole = 0, 0, 0
+    number, size, consumed = 0, 0, 0
     for chunk in chunks_of(file):
         if not size and chunk.startswith((b"{", b"[")):
-            yield 1, DamageError("not msgpack but JSON: leave out --format msgpack")
+            yield 1, DamageError("the file looks like JSON, not msgpack. Omit --format msgpack")
             return
         size += len(chunk)
         objects.feed(chunk)
@@ -178,12 +178,12 @@ def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
             except StopIteration:
                 break
             except (ValueError, TypeError) as error:
-                yield number + 1, DamageError(f"not msgpack: {error}")
+                yield number + 1, DamageError(f"invalid msgpack: {error}")
                 return
-            number, whole = number + 1, objects.tell()
+            number, consumed = number + 1, objects.tell()
             if unknown:
-                item = InputError(f"an extension type {unknown[0]}, which documents do not have")
+                item = InputError(f"unsupported msgpack extension type {unknown[0]}")
                 unknown.clear()
             yield number, item
-    if whole != size:
-        yield number + 1, DamageError("not msgpack: the file ends inside an object")
+    if consumed != size:
+        yield number + 1, DamageError("invalid msgpack: the file ends inside an object")

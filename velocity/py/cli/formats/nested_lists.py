@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.formats.tables import not_found
 
 
 def lists_in(fields: dict[Any, Any]) -> list[Any]:
@@ -27,8 +28,7 @@ def items_of(value: Any, table: str | None) -> list[Any]:
     fields = value if isinstance(value, dict) else {}
     if isinstance(items := fields.get(table), list):
         return items
-    available = ", ".join(map(repr, lists_in(fields))) or "none"
-    return [InputError(f"there is no list {table!r}, but {available}")]
+    return [not_found("list", table, lists_in(fields))]
 
 
 def unwrap_lists(values: Iterable[tuple[int, Any]], table: str | None) -> Iterator[tuple[int, Any]]:

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import quote
 
 from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.formats.tables import not_found
 
 
 def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
@@ -41,18 +42,20 @@ def _decode(data: bytes) -> str | UnicodeDecodeError:
 def _document(names: list[str], row: tuple[Any, ...]) -> dict[str, Any] | InputError:
     for name, value in zip(names, row):
         if isinstance(value, UnicodeDecodeError):
-            return InputError(f"column {name!r} is not UTF-8: {value.object[:40]!r}")
+            return InputError(f"column {name!r} is not valid UTF-8: {value.object[:40]!r}")
     return dict(zip(names, row))
 
 
 def _table(connection: sqlite3.Connection, requested: str | None) -> str:
     found = connection.execute("SELECT name FROM sqlite_master WHERE type IN ('table', 'view')")
     names = [name for (name,) in found if not name.startswith("sqlite_")]
-    available = ", ".join(map(repr, names)) or "none"
-    if requested is None and len(names) != 1:
-        raise InputError(f"which table? There is {available}: say it with --table")
+    if requested is None and not names:
+        raise InputError("the SQLite database has no tables")
+    if requested is None and len(names) > 1:
+        available = ", ".join(map(repr, names))
+        raise InputError(f"the file has more than one table ({available}). Select one with --table")
     if requested is not None and requested not in names:
-        raise InputError(f"there is no table {requested!r}, but {available}")
+        raise not_found("table", requested, names)
     return names[0] if requested is None else requested
 
 

@@ -70,12 +70,15 @@ def strip_code_fence(file: io.BufferedReader, start: bytes) -> io.BufferedReader
     """
     if not start.lstrip(b"\xef\xbb\xbf\r\n ").startswith(b"```"):
         return file
-    whole = file.read(CODE_FENCE_MAX + 1)
-    if len(whole) > CODE_FENCE_MAX:
-        raise InputError(f"a code fence around more than {CODE_FENCE_MAX >> 20} MiB")
-    rest = whole.partition(b"```")[2].partition(b"\n")[2]
+    content = file.read(CODE_FENCE_MAX + 1)
+    if len(content) > CODE_FENCE_MAX:
+        raise InputError(
+            f"the file starts with a Markdown code fence and has more than {CODE_FENCE_MAX >> 20} "
+            "MiB. Remove the fence"
+        )
+    rest = content.partition(b"```")[2].partition(b"\n")[2]
     inside, closing, _ = rest.rpartition(b"\n```")
-    lines = b"\n" * (whole.count(b"\n") - rest.count(b"\n"))
+    lines = b"\n" * (content.count(b"\n") - rest.count(b"\n"))
     return buffered(iter([lines + (inside if closing else rest)]))
 
 
@@ -119,16 +122,16 @@ class Text:
             self._more = False
             name = "UTF-8" if error.encoding == "utf-8" else error.encoding.upper()
             self.broken = (
-                f"the text is not {name}: {error.reason} 0x{error.object[error.start]:02x}; "
-                "say what it is with --encoding (Excel in Europe and America saves CSV as "
-                "windows-1252: --encoding windows-1252)"
+                f"the file is not valid {name}: {error.reason} 0x{error.object[error.start]:02x}. "
+                "Specify its encoding, such as --encoding windows-1252 for CSV from Excel in "
+                "Western Europe or the Americas"
             )
             if (
                 not self._has_explicit_encoding
                 and error.encoding == "utf-8"
                 and b"\0" in error.object
             ):
-                self.broken = "the file is not text, nor of a kind that import reads"
+                self.broken = "the file is neither text nor a supported binary format"
             return bytes(error.object[: error.start]).decode(error.encoding)
         except DamageError as error:
             self._more = False

@@ -5,10 +5,10 @@ from __future__ import annotations
 from velocity.py.cli.common.errors import InputError
 
 _MAGIC = {
-    b"\xd0\xcf\x11\xe0": "an old Excel or Word file: save the sheet as .xlsx or CSV",
-    b"\x6d\xe2\x99\x81": "an archive of mongodump: dump without --archive, import a .bson file",
-    b"\x89PNG": "a picture",
-    b"%PDF": "a PDF: export the data themselves from where it comes",
+    b"\xd0\xcf\x11\xe0": "a legacy Excel or Word file. Save the sheet as .xlsx or CSV",
+    b"\x6d\xe2\x99\x81": "a mongodump archive. Dump without --archive and import a .bson file",
+    b"\x89PNG": "a PNG image",
+    b"%PDF": "a PDF. Export the data from its original source instead",
 }
 _HTML = (b"<!doctype html", b"<html", b"<table")
 
@@ -20,9 +20,9 @@ def reject_unsupported(start: bytes, guessed: bool) -> None:
     """
     for magic, what in _MAGIC.items():
         if start.startswith(magic):
-            raise InputError(f"the file is {what}")
+            raise InputError(f"cannot import {what}")
     if guessed and start.lstrip(b"\xef\xbb\xbf \t\r\n").lower().startswith(_HTML):
         raise InputError(
-            "the file is a web page (HTML), not the data: download them again, or open the page in "
-            "a spreadsheet and save it as CSV"
+            "cannot import a web page (HTML). Download the data file again, or open the page in a "
+            "spreadsheet program and save it as CSV"
         )

@@ -1,4 +1,4 @@
-"""Writes collections in the formats of other programs, with each document's ID in a field.
+"""Writes collections in the formats of other programs, with each document's id in a field.
 
 Tables have a column for every field that occurs in any document. Values that a format lacks become
 strings: lists and objects as JSON, datetimes as ISO 8601.
@@ -58,7 +58,7 @@ def write(file: IO[bytes], format: str, collections: Sequence[Collection], id_fi
 
 
 def _documents(collection: Collection, id_field: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield each ID and its fields. The ID field comes first unless the document has it."""
+    """Yield each id and its fields. The id field comes first unless the document has it."""
     for document in collection.scan():
         fields, id = document.fields, _exported_id(collection, document, id_field)
         rest = fields if id_field in fields else {id_field: id, **fields}
@@ -66,17 +66,17 @@ def _documents(collection: Collection, id_field: str) -> Iterator[tuple[str, dic
 
 
 def _exported_id(collection: Collection, document: Document, id_field: str) -> Any:
-    """Return the value of the ID field: the ID, or the number from which it was derived.
+    """Return the value of the id field: the id, or the number from which it was derived.
 
     Raises InputError if the document has a different value in that field.
     """
     own = document.fields.get(id_field, document.id)
-    if isinstance(own, float) and own.is_integer():  # "1.0" would be a different ID
+    if isinstance(own, float) and own.is_integer():  # "1.0" would be a different id
         own = int(own)
     if str(own) != document.id:
         raise InputError(
-            f"document {document.id!r} of {collection.name!r} has {id_field!r} of its own "
-            f"({own!r}): name another field for the ids with --id-field"
+            f"document {document.id!r} in {collection.name!r} already has a field {id_field!r} "
+            f"with a different value ({own!r:.80}). Use --id-field to export ids to another field"
         )
     return own
 
@@ -97,7 +97,7 @@ def _packer(format: str) -> Any:
         nonlocal rounded
         if not rounded and _has_submilliseconds(document):
             rounded = True
-            say("velocity export: BSON keeps milliseconds: what is finer in times is cut off")
+            say("velocity export: datetimes are truncated to milliseconds, the precision of BSON")
         return bson.encode(document)
 
     return encode
@@ -162,18 +162,26 @@ def _workbook(file: IO[bytes], collections: Sequence[Collection], id_field: str)
         if not isinstance(value, str):
             return value
         if len(value) > CELL_MAX:
-            raise InputError(f"document {id!r}: a cell of Excel holds {CELL_MAX} characters")
+            raise InputError(
+                f"document {id!r}: an Excel cell can hold at most {CELL_MAX} characters, "
+                f"got {len(value)}"
+            )
         try:
             text_cell = WriteOnlyCell(sheet, value)
         except IllegalCharacterError:
-            raise InputError(f"document {id!r}: Excel has no place for {value!r}") from None
+            raise InputError(
+                f"document {id!r}: Excel cannot store the control characters in {value!r:.80}"
+            ) from None
         text_cell.data_type = "s"  # never a formula
         return text_cell
 
     try:
         for collection in collections:
             if len(collection) >= ROWS_MAX:
-                raise InputError(f"{collection.name!r} has more rows than a sheet of Excel")
+                raise InputError(
+                    f"collection {collection.name!r} has more documents than the "
+                    f"{ROWS_MAX - 1:,} that fit in an Excel sheet"
+                )
             sheet = book.create_sheet(re.sub(r"[\\/*?:\[\]]", " ", collection.name)[:31])
             names = _column_names(collection, id_field)
             sheet.append([cell(sheet, "", name) for name in names])
@@ -236,7 +244,7 @@ def _columnar(file: IO[bytes], collection: Collection, id_field: str, format: st
         fits = all(_supports_type(format, kind) for kind in table.schema.types)
     except QueryError:  # a column has no Arrow type
         fits = False
-    if not fits or 0 < with_id_field < table.num_rows:  # the other IDs share that column
+    if not fits or 0 < with_id_field < table.num_rows:  # the other ids share that column
         table = _table_with_string_fallback(collection, id_field, format)
     else:
         ids, *others = table.column_names
@@ -274,7 +282,10 @@ def _table_with_string_fallback(collection: Collection, id_field: str, format: s
             columns[name] = array_of(pyarrow, name, values)
         if name not in columns or not _supports_type(format, columns[name].type):
             columns[name] = pyarrow.array([None if v is None else _as_string(v) for v in values])
-            say(f"velocity export: column {name!r} is text: {format} has no type for its values")
+            say(
+                f"velocity export: column {name!r} is exported as strings because {format} has no "
+                "type that fits all of its values"
+            )
     return pyarrow.table(columns)
 
 

@@ -49,13 +49,13 @@ def documents(text: Text, table: str | None) -> Iterator[tuple[int, Any]]:
                     yield number, error
     except MarkedYAMLError as error:
         line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
-        yield number + 1, DamageError(f"not YAML: {str(error.problem).splitlines()[0]}{line}")
+        yield number + 1, DamageError(f"invalid YAML: {str(error.problem).splitlines()[0]}{line}")
     except (YAMLError, ValueError) as error:
-        yield number + 1, DamageError(f"not YAML: {str(error).splitlines()[0]}")
+        yield number + 1, DamageError(f"invalid YAML: {str(error).splitlines()[0]}")
     except InputError as error:
         yield number + 1, DamageError(str(error))
     except RecursionError:
-        yield number + 1, DamageError("not YAML: nested too deeply")
+        yield number + 1, DamageError("invalid YAML: nested too deeply")
 
 
 def write_list(file: IO[bytes], items: Iterable[Any]) -> None:
@@ -93,7 +93,7 @@ def _read_all(text: Text) -> str:
         parts.append(piece)
         size += len(piece)
         if size > TEXT_MAX:
-            raise InputError(f"a YAML file of more than {TEXT_MAX >> 20} million characters")
+            raise InputError(f"the YAML file has more than {TEXT_MAX >> 20} million characters")
     if text.broken:
         raise InputError(text.broken)
     return "".join(parts)
@@ -105,11 +105,11 @@ def _count(value: Any, counted: dict[int, int]) -> int:
         return 1
     known = counted.get(id(value))
     if known == 0:
-        raise InputError("an alias stands for what contains it")
+        raise InputError("recursive YAML aliases are not supported")
     if known is None:
         counted[id(value)] = 0
         items = value.values() if isinstance(value, dict) else value
         known = counted[id(value)] = 1 + sum(_count(item, counted) for item in items)
         if known > NODES_MAX:
-            raise InputError(f"aliases make more than {NODES_MAX:,} values of it")
+            raise InputError(f"the YAML has more than {NODES_MAX:,} values with aliases expanded")
     return known
