@@ -1,35 +1,42 @@
-# Alerts for Prometheus: `rule_files: [alerts.yml]`.
+# Prometheus alerting rules. Load them with `rule_files: [alerts.yml]`.
+#
+# The health check `replica_lag` is also exported under its alias, `following`. The `unless` clauses
+# drop the alias where both exist, so that one problem raises one alert.
 groups:
   - name: velocitydb
     rules:
       - alert: VelocityCheckFails
-        expr: velocity_healthy == 0
+        expr: >
+          velocity_healthy == 0
+          unless (velocity_healthy{check="following"} and ignoring (check) velocity_healthy{check="replica_lag"})
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: the check of the {{ $labels.check }} fails"
-          description: "`velocity status` says what is wrong and what to do."
+          summary: "{{ $labels.instance }}: health check {{ $labels.check }} is failing"
+          description: "Run `velocity status` for the cause and the remedy."
       - alert: VelocityDoesNotAnswer
         expr: up{job="velocity"} == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: the database does not answer"
-          description: "Its process has ended, stands still or cannot be reached: look at its log and start it again."
+          summary: "{{ $labels.instance }}: the database is not responding"
+          description: "The process has exited, is unresponsive or is unreachable. Check its log output and restart it."
       - alert: VelocityWarns
-        expr: velocity_warning == 1
+        expr: >
+          velocity_warning == 1
+          unless (velocity_warning{check="following"} and ignoring (check) velocity_warning{check="replica_lag"})
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: the check of the {{ $labels.check }} warns"
-          description: "`velocity status` and the log say what will go wrong and what to do."
+          summary: "{{ $labels.instance }}: health check {{ $labels.check }} reports a warning"
+          description: "Run `velocity status` or read the log output for the cause and the remedy."
       - alert: VelocityReaderIsBehind
         expr: velocity_lag_seconds > 10
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: reads what was written {{ $value | humanizeDuration }} ago"
-          description: "The owner or the leader stands still or cannot be reached, or this process gets no time."
+          summary: "{{ $labels.instance }}: replica lag is {{ $value | humanizeDuration }}"
+          description: "The owner or leader is unresponsive or unreachable, or this process is short of CPU time."
       - alert: VelocityReadsFromDisk
         expr: >
           rate(velocity_cache_misses_total[5m]) > 1000
@@ -37,20 +44,20 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: most reads go to the disk"
-          description: "A larger cache_size keeps more documents in memory."
+          summary: "{{ $labels.instance }}: most reads miss the cache"
+          description: "Increase cache_size to keep more documents in memory."
       - alert: VelocityCallsAreSlow
         expr: >
           histogram_quantile(0.99, sum by (instance, call, le) (rate(velocity_call_seconds_bucket[5m]))) > 0.5
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: one {{ $labels.call }} in 100 takes {{ $value | humanizeDuration }}"
-          description: "The log and the page name slow queries; syncs that take long tell of a slow disk."
+          summary: "{{ $labels.instance }}: p99 latency of {{ $labels.call }} is {{ $value | humanizeDuration }}"
+          description: "Check the log output or the web UI for slow queries. High sync latency indicates a slow disk."
       - alert: VelocityGarbageGrows
         expr: velocity_garbage_ratio > 0.7 and velocity_disk_bytes > 1e9
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the log is garbage"
-          description: "Compaction does not keep up: look at its check in `velocity status`."
+          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the write-ahead log is garbage"
+          description: "Compaction is not keeping up. See the compaction check in `velocity status`."

@@ -22,8 +22,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: a, job: velocity}
             exp_annotations:
-              summary: "a: the database does not answer"
-              description: "Its process has ended, stands still or cannot be reached: look at its log and start it again."
+              summary: "a: the database is not responding"
+              description: "The process has exited, is unresponsive or is unreachable. Check its log output and restart it."
       - eval_time: 1m
         alertname: VelocityCheckFails
         exp_alerts: []
@@ -32,26 +32,54 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: a, check: disk}
             exp_annotations:
-              summary: "a: the check of the disk fails"
-              description: "`velocity status` says what is wrong and what to do."
+              summary: "a: health check disk is failing"
+              description: "Run `velocity status` for the cause and the remedy."
       - eval_time: 5m
         alertname: VelocityWarns
         exp_alerts:
           - exp_labels: {severity: ticket, instance: a, check: certificate}
             exp_annotations:
-              summary: "a: the check of the certificate warns"
-              description: "`velocity status` and the log say what will go wrong and what to do."
+              summary: "a: health check certificate reports a warning"
+              description: "Run `velocity status` or read the log output for the cause and the remedy."
       - eval_time: 4m
         alertname: VelocityReaderIsBehind
         exp_alerts:
           - exp_labels: {severity: ticket, instance: a}
             exp_annotations:
-              summary: "a: reads what was written 20s ago"
-              description: "The owner or the leader stands still or cannot be reached, or this process gets no time."
+              summary: "a: replica lag is 20s"
+              description: "The owner or leader is unresponsive or unreachable, or this process is short of CPU time."
       - eval_time: 10m
         alertname: VelocityCallsAreSlow
         exp_alerts:
           - exp_labels: {severity: ticket, instance: a, call: find}
             exp_annotations:
-              summary: "a: one find in 100 takes 985ms"
-              description: "The log and the page name slow queries; syncs that take long tell of a slow disk."
+              summary: "a: p99 latency of find is 985ms"
+              description: "Check the log output or the web UI for slow queries. High sync latency indicates a slow disk."
+  - name: a check and its alias raise one alert
+    interval: 1m
+    input_series:
+      - {series: 'velocity_healthy{instance="a", check="replica_lag"}', values: "0x10"}
+      - {series: 'velocity_healthy{instance="a", check="following"}', values: "0x10"}
+      - {series: 'velocity_warning{instance="b", check="replica_lag"}', values: "1x10"}
+      - {series: 'velocity_warning{instance="b", check="following"}', values: "1x10"}
+      # Release 0.1.0 exports only the alias.
+      - {series: 'velocity_healthy{instance="c", check="following"}', values: "0x10"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VelocityCheckFails
+        exp_alerts:
+          - exp_labels: {severity: page, instance: a, check: replica_lag}
+            exp_annotations:
+              summary: "a: health check replica_lag is failing"
+              description: "Run `velocity status` for the cause and the remedy."
+          - exp_labels: {severity: page, instance: c, check: following}
+            exp_annotations:
+              summary: "c: health check following is failing"
+              description: "Run `velocity status` for the cause and the remedy."
+      - eval_time: 6m
+        alertname: VelocityWarns
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: b, check: replica_lag}
+            exp_annotations:
+              summary: "b: health check replica_lag reports a warning"
+              description: "Run `velocity status` or read the log output for the cause and the remedy."

@@ -1,33 +1,35 @@
-// Draws what the server says. All text of users goes through textContent.
+// Renders the web UI from the JSON endpoints. User data is inserted only through textContent.
 "use strict";
 
-const PAGE = 50, SHOWN = 60;  // documents at a time; points of a curve
-const WINDOW = 30000;  // ms that the numbers about calls are of
-const at = (id) => document.getElementById(id);
-const state = {token: sessionStorage.getItem("token"), before: null, curves: {}, calls: [], offset: 0};
+const PAGE_SIZE = 50;  // documents per page
+const CHART_POINTS = 60;
+const WINDOW = 30000;  // ms over which operation rates and percentiles are computed
+const ALIASES = document.body.dataset.aliases.split(" ");  // old names, which the JSON also has
+const byId = (id) => document.getElementById(id);
+const state = {token: sessionStorage.getItem("token"), before: null, charts: {}, calls: [], offset: 0};
 
 function make(name, text, className) {
-  const made = document.createElement(name);
-  if (text !== undefined) made.textContent = text;
-  if (className) made.className = className;
-  return made;
+  const element = document.createElement(name);
+  if (text !== undefined) element.textContent = text;
+  if (className) element.className = className;
+  return element;
 }
 
-async function ask(path, values = {}) {
+async function fetchJson(path, values = {}) {
   const headers = state.token ? {Authorization: `Bearer ${state.token}`} : {};
-  const reply = await fetch(`${path}?${new URLSearchParams(values)}`, {headers});
-  const said = await reply.json();
-  if (reply.status === 401) {
-    at("entry").hidden = false;
+  const response = await fetch(`${path}?${new URLSearchParams(values)}`, {headers});
+  const body = await response.json();
+  if (response.status === 401) {
+    byId("sign-in").hidden = false;
     document.querySelector("main").hidden = true;
-    at("refused").textContent = state.token ? "This is not the token." : "";
-    throw new Error("a token is needed");
+    byId("token-error").textContent = state.token ? "Invalid token." : "";
+    throw new Error("authentication required");
   }
-  if (said.error) throw new Error(said.error);
-  return said;
+  if (body.error) throw new Error(body.error);
+  return body;
 }
 
-// --- now -----------------------------------------------------------------------------------------
+// --- overview ------------------------------------------------------------------------------------
 
 function size(bytes) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -41,53 +43,53 @@ function tiles(now, before, seconds) {
   const rate = (name) => before && seconds > 0 ? Math.max(0, now[name] - before[name]) / seconds : 0;
   const reads = now.cache_hits + now.cache_misses;
   return [
-    ["Writes a second", rate("writes"), count],
-    reads ? ["Reads a second", rate("cache_hits") + rate("cache_misses"), count] : null,
-    reads ? ["Reads from memory", 100 * now.cache_hit_ratio, (part) => `${part.toFixed(1)} %`] : null,
+    ["Writes/s", rate("writes"), count],
+    reads ? ["Reads/s", rate("cache_hits") + rate("cache_misses"), count] : null,
+    reads ? ["Cache hit ratio", 100 * now.cache_hit_ratio, (percent) => `${percent.toFixed(1)}%`] : null,
     ["Documents", now.documents, count],
     ["Memory", now.memory_usage, size],
     now.segments ? ["Disk", now.disk_usage, size] : null,
-    now.segments ? ["Garbage on disk", 100 * now.garbage_ratio, (part) => `${part.toFixed(0)} %`] : null,
-    now.lag ? ["Behind", now.lag, (lag) => `${lag.toFixed(2)} s`] : null,
+    now.segments ? ["Garbage ratio", 100 * now.garbage_ratio, (percent) => `${percent.toFixed(0)}%`] : null,
+    now.lag ? ["Replica lag", now.lag, (lag) => `${lag.toFixed(2)} s`] : null,
   ].filter(Boolean);
 }
 
-function curve(values) {
-  const most = Math.max(...values, 1e-9), SVG = "http://www.w3.org/2000/svg";
-  const drawn = document.createElementNS(SVG, "svg"), line = document.createElementNS(SVG, "polyline");
-  drawn.setAttribute("viewBox", `0 0 ${SHOWN - 1} 20`);
-  drawn.setAttribute("preserveAspectRatio", "none");
-  drawn.setAttribute("aria-hidden", "true");
-  const first = SHOWN - values.length;
-  line.setAttribute("points", values.map((value, n) => `${first + n},${19 - 18 * value / most}`).join(" "));
-  drawn.append(line);
-  return drawn;
+function sparkline(values) {
+  const max = Math.max(...values, 1e-9), SVG = "http://www.w3.org/2000/svg";
+  const svg = document.createElementNS(SVG, "svg"), line = document.createElementNS(SVG, "polyline");
+  svg.setAttribute("viewBox", `0 0 ${CHART_POINTS - 1} 20`);
+  svg.setAttribute("preserveAspectRatio", "none");
+  svg.setAttribute("aria-hidden", "true");
+  const first = CHART_POINTS - values.length;
+  line.setAttribute("points", values.map((value, n) => `${first + n},${19 - 18 * value / max}`).join(" "));
+  svg.append(line);
+  return svg;
 }
 
-function drawNow(stats) {
+function drawOverview(stats) {
   const time = performance.now(), {before} = state;
   const shown = tiles(stats, before && before.stats, before && (time - before.time) / 1000);
-  at("tiles").replaceChildren(...shown.map(([name, value, write]) => {
-    const values = state.curves[name] ||= [];
+  byId("tiles").replaceChildren(...shown.map(([name, value, format]) => {
+    const values = state.charts[name] ||= [];
     values.push(value);
-    if (values.length > SHOWN) values.shift();
+    if (values.length > CHART_POINTS) values.shift();
     const tile = make("li");
-    tile.append(make("span", name), make("strong", write(value)), curve(values));
+    tile.append(make("span", name), make("strong", format(value)), sparkline(values));
     return tile;
   }));
   state.before = {stats, time};
 }
 
 function drawHealth(health) {
-  const soon = Object.values(health.checks).some((text) => text.startsWith("warning"));
-  at("health").textContent = !health.ok ? "Problems found" : soon ? "Something will need you" : "All is well";
-  at("health").className = !health.ok ? "bad" : soon ? "soon" : "well";
-  const news = Object.entries(health.checks).filter(([, text]) => text !== "ok");
-  at("problems").replaceChildren(...news.map(([check, text]) =>
-    make("li", `${check}: ${text}`, text.startsWith("ok") ? "" : text.startsWith("warning") ? "soon" : "bad")));
+  const checks = Object.entries(health.checks).filter(([name]) => !ALIASES.includes(name));
+  const warns = checks.some(([, text]) => text.startsWith("warning"));
+  byId("health").textContent = !health.ok ? "Unhealthy" : warns ? "Healthy, with warnings" : "Healthy";
+  byId("health").className = !health.ok ? "error" : warns ? "warning" : "healthy";
+  byId("problems").replaceChildren(...checks.filter(([, text]) => text !== "ok").map(([name, text]) =>
+    make("li", `${name}: ${text}`, text.startsWith("ok") ? "" : text.startsWith("warning") ? "warning" : "error")));
 }
 
-// --- calls, slow queries, the cluster -------------------------------------------------------------
+// --- operations, slow queries and the cluster ----------------------------------------------------
 
 function duration(seconds) {
   const [factor, unit] = seconds < 1e-3 ? [1e6, "µs"] : seconds < 1 ? [1e3, "ms"] : [1, "s"];
@@ -95,19 +97,19 @@ function duration(seconds) {
   return `${shown < 100 ? shown.toPrecision(2) : Math.round(shown)} ${unit}`;
 }
 
-const moment = (time) => `${time.$time.slice(0, 19).replace("T", " ")} UTC`;
+const timestamp = (time) => `${time.$time.slice(0, 19).replace("T", " ")} UTC`;
 
-// Seconds that a part of the calls took at most. Of times, each one counts what took up to twice as
-// long as the one before, the first up to 256 ns.
-function quantile(times, part) {
-  let left = part * times.reduce((sum, each) => sum + each, 0);
+// Returns the upper bound, in seconds, of the histogram bucket that contains a quantile (0 to 1).
+// The bound of the first bucket is 256 ns, and it doubles with each bucket.
+function quantile(times, fraction) {
+  let left = fraction * times.reduce((sum, each) => sum + each, 0);
   const last = times.findIndex((each) => (left -= each) <= 0);
   return 256e-9 * 2 ** last;
 }
 
 function drawRows(section, rows) {
-  at(section).hidden = !rows.length;
-  at(section).querySelector("tbody").replaceChildren(...rows.map((cells) => {
+  byId(section).hidden = !rows.length;
+  byId(section).querySelector("tbody").replaceChildren(...rows.map((cells) => {
     const row = make("tr");
     row.append(...cells.map(([text, className]) => make("td", text, className)));
     return row;
@@ -115,17 +117,17 @@ function drawRows(section, rows) {
 }
 
 function drawCalls(calls) {
-  const time = performance.now(), known = state.calls;
-  known.push({time, calls});
-  while (known.length > 2 && time - known[0].time > WINDOW) known.shift();
-  const before = known[0], seconds = (time - before.time) / 1000;
+  const time = performance.now(), samples = state.calls;
+  samples.push({time, calls});
+  while (samples.length > 2 && time - samples[0].time > WINDOW) samples.shift();
+  const before = samples[0], seconds = (time - before.time) / 1000;
   const rows = Object.entries(calls).flatMap(([name, call]) => {
-    const once = before.calls[name] || {count: 0, times: []};
-    const times = call.times.map((each, n) => Math.max(0, each - (once.times[n] || 0)));
-    const made = call.count - once.count, timed = times.some(Boolean);
-    if (!seconds || made <= 0) return [];
-    const take = (part) => [timed ? duration(quantile(times, part)) : "", "number"];
-    return [[[name], [count(made / seconds), "number"], take(0.5), take(0.99)]];
+    const earlier = before.calls[name] || {count: 0, times: []};
+    const times = call.times.map((each, n) => Math.max(0, each - (earlier.times[n] || 0)));
+    const total = call.count - earlier.count, timed = times.some(Boolean);
+    if (!seconds || total <= 0) return [];
+    const latency = (fraction) => [timed ? duration(quantile(times, fraction)) : "", "number"];
+    return [[[name], [count(total / seconds), "number"], latency(0.5), latency(0.99)]];
   });
   drawRows("calls", rows);
 }
@@ -133,18 +135,18 @@ function drawCalls(calls) {
 function drawCluster(members) {
   drawRows("cluster", members.map((each) => [
     [each.node_id], [each.address],
-    [each.trouble ? `${each.state}: ${each.trouble}` : each.state,
-     ["alive", "left"].includes(each.state) ? "" : "bad"],
+    [each.error ? `${each.state}: ${each.error}` : each.state,
+     ["alive", "left"].includes(each.state) ? "" : "error"],
     [each.role],
     [each.lag === null ? "" : each.lag ? duration(each.lag) : "0 s", "number"]]));
 }
 
 function drawSlow(queries) {
-  at("slow").hidden = !queries.length;
-  at("slow").querySelector("ol").replaceChildren(...queries.slice(0, 5).map((each) => {
+  byId("slow").hidden = !queries.length;
+  byId("slow").querySelector("ol").replaceChildren(...queries.slice(0, 5).map((each) => {
     const item = make("li"), sorted = each.sort ? `, sorted by ${each.sort}` : "";
     item.append(make("strong", duration(each.seconds)), " ",
-                make("span", `${moment(each.time)}, ${each.plan}`),
+                make("span", `${timestamp(each.time)}, ${each.plan}`),
                 make("pre", `${each.collection}.${each.call}(${each.query})${sorted}`));
     return item;
   }));
@@ -153,7 +155,7 @@ function drawSlow(queries) {
 // --- collections and documents -------------------------------------------------------------------
 
 function drawCollections(collections) {
-  at("none").hidden = collections.length > 0;
+  byId("no-collections").hidden = collections.length > 0;
   const rows = collections.map((each) => {
     const row = make("tr"), name = make("td"), open = make("button", each.name);
     open.type = "button";
@@ -163,93 +165,94 @@ function drawCollections(collections) {
                make("td", each.indexes.map((index) => index.name).join(", ")));
     return row;
   });
-  const body = at("collections").tBodies[0], held = document.activeElement?.textContent;
+  const body = byId("collections").tBodies[0], focused = document.activeElement?.textContent;
   const inside = body.contains(document.activeElement);
   body.replaceChildren(...rows);
-  if (inside) [...body.querySelectorAll("button")].find((one) => one.textContent === held)?.focus();
+  if (inside) [...body.querySelectorAll("button")].find((one) => one.textContent === focused)?.focus();
   state.collections = collections;
 }
 
-function planned(plan) {
-  const by = plan.index?.length ? `by the index ${plan.index.join(" and ")}` : "by looking at all documents";
-  return `Found ${by}: ${count(plan.documents_examined)} documents and ${count(plan.keys_examined)} keys read` +
-    (plan.why ? ` (${plan.why})` : "");
+function describePlan(plan) {
+  const method = plan.index?.length ? `Index scan on ${plan.index.join(" and ")}` :
+    plan.plan === "id" ? "Lookup by id" : "Full collection scan";
+  return `${method}${plan.why ? ` (${plan.why})` : ""}. ` +
+    `Documents examined: ${count(plan.documents_examined)}. Keys examined: ${count(plan.keys_examined)}.`;
 }
 
 async function find() {
-  const collection = state.collection, asked = state.asked = Symbol("the newest question");
+  const collection = state.collection, request = state.latestRequest = Symbol();
   try {
-    const values = {collection, filter: at("filter").value, sort: at("sort").value,
-                    limit: PAGE, offset: state.offset};
-    const found = await ask("documents", values);
-    if (asked !== state.asked) return;
-    at("wrong").textContent = "";
-    at("plan").textContent = planned(found.plan);
-    at("documents").replaceChildren(...found.documents.map((each) => {
+    const values = {collection, filter: byId("filter").value, sort: byId("sort").value,
+                    limit: PAGE_SIZE, offset: state.offset};
+    const found = await fetchJson("documents", values);
+    if (request !== state.latestRequest) return;
+    byId("query-error").textContent = "";
+    byId("plan").textContent = describePlan(found.plan);
+    byId("documents").replaceChildren(...found.documents.map((each) => {
       const item = make("li");
       item.append(make("strong", each.id), " ",
-                  make("span", `version ${each.version}, ${moment(each.modified)}`),
+                  make("span", `version ${each.version}, ${timestamp(each.modified)}`),
                   make("pre", JSON.stringify(each.fields, null, 1)));
       return item;
     }));
-    if (!found.documents.length) at("documents").append(make("li", "Nothing found."));
-    at("back").disabled = state.offset === 0;
-    at("on").disabled = !found.more;
+    if (!found.documents.length) byId("documents").append(make("li", "No matching documents."));
+    byId("previous").disabled = state.offset === 0;
+    byId("next").disabled = !found.more;
   } catch (error) {
-    if (asked === state.asked) at("wrong").textContent = error.message;
+    if (request === state.latestRequest) byId("query-error").textContent = error.message;
   }
 }
 
-function openNamed() {
+function openCollection() {
   const name = decodeURIComponent(location.hash.slice(1));
-  at("browser").hidden = !name;
+  byId("browser").hidden = !name;
   if (!name || name === state.collection) return;
   state.collection = name;
   state.offset = 0;
-  at("name").textContent = name;
-  at("filter").value = at("sort").value = "";
-  const about = state.collections?.find((each) => each.name === name);
-  at("schema").textContent = JSON.stringify({indexes: about?.indexes, schema: about?.schema}, null, 2);
-  at("name").focus();
+  byId("name").textContent = name;
+  byId("filter").value = byId("sort").value = "";
+  const info = state.collections?.find((each) => each.name === name);
+  byId("schema").textContent = JSON.stringify({indexes: info?.indexes, schema: info?.schema}, null, 2);
+  byId("name").focus();
   find();
 }
 
-// --- the page ------------------------------------------------------------------------------------
+// --- refresh and event handlers ------------------------------------------------------------------
 
 async function look() {
   try {
-    const listed = ask("collections").catch(() => null);  // a cluster without a majority has no answer
+    const listed = fetchJson("collections").catch(() => null);  // fails in a cluster without a quorum
     const [stats, health, calls, slow, members] = await Promise.all(
-      ["stats", "health", "calls", "slow-queries", "cluster"].map((path) => ask(path)));
+      ["stats", "health", "calls", "slow-queries", "cluster"].map((path) => fetchJson(path)));
     document.querySelector("main").hidden = false;
-    at("entry").hidden = true;
-    drawNow(stats);
+    byId("sign-in").hidden = true;
+    drawOverview(stats);
     drawHealth(health);
     drawCalls(calls);
     drawSlow(slow);
     drawCluster(members);
     const collections = await listed;
     if (collections) drawCollections(collections);
-    openNamed();
+    openCollection();
   } catch (error) {
-    at("health").textContent = at("entry").hidden ? `No answer: ${error.message}` : "";
-    at("health").className = "bad";
+    byId("health").textContent = byId("sign-in").hidden ? `Refresh failed: ${error.message}` : "";
+    byId("health").className = "error";
   }
   setTimeout(look, document.hidden ? 10000 : 2000);
 }
 
-at("entry").addEventListener("submit", (event) => {
+byId("sign-in").addEventListener("submit", (event) => {
   event.preventDefault();
-  state.token = at("token").value;
+  state.token = byId("token").value;
   sessionStorage.setItem("token", state.token);
   look();
 });
-at("query").addEventListener("submit", (event) => {
+byId("query").addEventListener("submit", (event) => {
   event.preventDefault();
   state.offset = 0;
   find();
 });
-at("back").addEventListener("click", () => { state.offset = Math.max(0, state.offset - PAGE); find(); });
-at("on").addEventListener("click", () => { state.offset += PAGE; find(); });
-addEventListener("hashchange", openNamed);
+byId("previous").addEventListener("click", () => { state.offset = Math.max(0, state.offset - PAGE_SIZE); find(); });
+byId("next").addEventListener("click", () => { state.offset += PAGE_SIZE; find(); });
+addEventListener("hashchange", openCollection);
 look();

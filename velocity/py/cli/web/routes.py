@@ -13,6 +13,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.collections import described as described_collection
 from velocity.py.cli.data.documents import described
+from velocity.py.runtime.aliases import with_aliases
 
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
@@ -58,7 +59,8 @@ def _cluster(db: VelocityDB, parameters: Parameters) -> Response:
     if db.config.cluster is None:
         return _json([])
     lags = db.cluster.lags()
-    return _json([{**vars(each), "lag": lags.get(each.node_id)} for each in db.cluster.members()])
+    members = db.cluster.members()
+    return _json([{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members])
 
 
 def _metrics(db: VelocityDB, parameters: Parameters) -> Response:
@@ -77,7 +79,7 @@ def _collections(db: VelocityDB, parameters: Parameters) -> Response:
 def _integer(parameters: Parameters, name: str, default: int) -> int:
     text = parameters.get(name, "") or str(default)
     if not (text.isascii() and text.isdigit() and len(text) < 10):
-        raise InputError(f"{name}: {text!r} is no number")
+        raise InputError(f"{name} must be an integer from 0 to 999999999, got {text!r:.80}")
     return int(text)
 
 

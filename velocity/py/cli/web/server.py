@@ -1,8 +1,8 @@
-"""The server of `--http`. It only reads, and needs nothing but Python.
+"""The read-only HTTP server of `velocity serve --http`, built on the standard library.
 
-Each connection has a thread, of which there are few, and a time after which it ends. On this
-machine no token is needed. Then the name by which a browser asks must be one of this machine, so
-that no page of the internet can reach it under a name of its own (DNS rebinding).
+Each connection has a thread and a timeout, and the number of connections is limited. A token is
+optional on a loopback address. Without one, the Host header must name this machine, so that a
+remote site cannot reach the server under its own domain name (DNS rebinding).
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from velocity._core.errors import ConfigError, StorageError, VelocityError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.web.connections import Connections
 from velocity.py.cli.web.routes import ROUTES, Response, error_response, respond
+from velocity.py.runtime.aliases import ALIASES
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
@@ -42,7 +44,7 @@ HEADERS = {
 
 
 class PageServer:
-    """Serves the page and its data until it is closed."""
+    """Serves the web UI and its endpoints until it is closed."""
 
     def __init__(
         self,
@@ -51,14 +53,20 @@ class PageServer:
         token: str | None = None,
         certificate: tuple[str, str] | None = None,
     ) -> None:
-        """token: who asks for data must show it. certificate: files of a certificate and its key.
-        Raises ConfigError, and StorageError when the address is taken."""
+        """Start the server.
+
+        `token` is the bearer token that data requests must send. `certificate` holds the paths of
+        a TLS certificate and its key. Raises ConfigError for invalid arguments, and StorageError
+        if the address cannot be bound.
+        """
         if address.path is not None:
-            raise ConfigError(f"{address.text}: browsers reach no unix socket: use HOST:PORT")
+            raise ConfigError(
+                f"the web UI address must be HOST:PORT, got the Unix socket {address.text}"
+            )
         if not address.is_local and not (token and certificate):
             raise ConfigError(
-                f"{address.text}: is beyond this machine, so the page needs a certificate with its "
-                "key, and a token"
+                f"{address.text} is not a loopback address, so the web UI requires a TLS "
+                "certificate, its key and a token"
             )
         context = None
         if certificate is not None:
@@ -95,7 +103,7 @@ class PageServer:
 
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
-    block_on_close = False  # a browser keeps connections that it does not use
+    block_on_close = False  # browsers keep idle connections open
     request_queue_size = 128  # clients that wait for a slot
 
     def __init__(
@@ -108,7 +116,7 @@ class _Server(ThreadingHTTPServer):
         super().__init__((address.host, address.port), _Handler)
 
     def server_bind(self) -> None:
-        """As HTTPServer's, which would ask the name service who we are."""
+        """Bind like HTTPServer, but without its DNS lookup of the host name."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.socket.bind(self.server_address)
         self.server_address = self.socket.getsockname()
@@ -116,7 +124,7 @@ class _Server(ThreadingHTTPServer):
 
     def get_request(self) -> tuple[socket.socket, Any]:
         request, client_address = super().get_request()
-        if self.context is not None:  # the first read, in the connection's thread, shakes hands
+        if self.context is not None:  # the handshake runs in the connection's thread, on first read
             request = self.context.wrap_socket(
                 request, server_side=True, do_handshake_on_connect=False
             )
@@ -130,7 +138,7 @@ class _Server(ThreadingHTTPServer):
         super().shutdown_request(request)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        logger.debug("the page: a connection of %s ended", client_address, exc_info=True)
+        logger.debug("web UI: the connection from %s failed", client_address, exc_info=True)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -148,17 +156,23 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _response(self) -> Response:
         if not self._has_trusted_host():
-            return error_response(403, "ask by this machine's address, not through another site")
+            return error_response(403, "the Host header must be localhost or a loopback address")
         url = urlsplit(self.path)
         if url.path in FILES:
             name, kind = FILES[url.path]
-            return Response(200, kind, Path(__file__).with_name(name).read_bytes())
+            content = Path(__file__).with_name(name).read_bytes()
+            if url.path == "/":  # the page hides the aliases in the JSON
+                content = content.replace(b"{aliases}", " ".join(ALIASES.values()).encode())
+            return Response(200, kind, content)
         if url.path not in ROUTES:
-            return error_response(404, f"there is no {url.path}: there is / {' '.join(ROUTES)}")
+            hint = did_you_mean(url.path, ROUTES) or f". Available paths: /, {', '.join(ROUTES)}"
+            return error_response(404, f"path {url.path!r:.80} not found{hint}")
         if self._is_cross_site():
-            return error_response(403, "the data is not for pages of other sites")
+            return error_response(403, "cross-site requests are not allowed")
         if not self._may_read():
-            return error_response(401, "send the token: Authorization: Bearer TOKEN")
+            return error_response(
+                401, "missing or invalid token. Send the header Authorization: Bearer TOKEN"
+            )
         try:
             values = dict(parse_qsl(url.query, keep_blank_values=True))
             return respond(self.server.db, url.path, values)
@@ -207,4 +221,4 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(response.body)
 
     def log_message(self, format: str, *values: object) -> None:
-        logger.debug("the page: " + format, *values)
+        logger.debug("web UI: " + format, *values)

@@ -1,0 +1,71 @@
+"""The text of the web UI: suggestions, plan descriptions and hidden aliases."""
+
+from __future__ import annotations
+
+import json
+from http.client import HTTPConnection
+from urllib.parse import urlsplit
+
+import pytest
+
+import velocity
+from support.browser import CHROMIUM, Browser
+from support.waiting import DEADLINE
+from velocity.py.cli.web.server import PageServer
+from velocity.py.wire.addresses import address_of
+
+
+@pytest.fixture
+def page(tmp_path):
+    """The web UI of a read-only process, which has the health check replica_lag."""
+    with velocity.open(tmp_path / "data", storage_mode="persistent") as owner:
+        owner.create_collection("users").put("a", {"n": 1})
+        with (
+            velocity.open(tmp_path / "data", read_only=True) as reader,
+            PageServer(reader, address_of("127.0.0.1:0")) as page,
+        ):
+            yield page
+
+
+def get(page, path):
+    url = urlsplit(page.url)
+    connection = HTTPConnection(url.hostname, url.port, timeout=DEADLINE)
+    try:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, json.load(response)
+    finally:
+        connection.close()
+
+
+def test_unknown_path(page):
+    assert get(page, "/helth") == (
+        404,
+        {"error": "path '/helth' not found. Did you mean '/health'?"},
+    )
+    assert "Available paths: /, /health, " in get(page, "/zzz")[1]["error"]
+
+
+def test_json_keeps_aliases(page):
+    assert {"replica_lag", "following"} <= get(page, "/health")[1]["checks"].keys()
+    assert {"memory_overhead", "memory_beside_cache"} <= get(page, "/stats")[1].keys()
+
+
+@pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
+def test_labels_in_a_browser(page, tmp_path):
+    with Browser(tmp_path / "browser") as browser:
+        browser.call("Page.navigate", url=f"{page.url}#users")
+        browser.until("document.querySelector('#documents strong')?.textContent === 'a'")
+        for filter, method in (({"_id": "a"}, "Lookup by id"), ({"n": 1}, "Full collection scan")):
+            plan = browser.ask(
+                f"byId('filter').value = {json.dumps(json.dumps(filter))};"
+                "find().then(() => byId('plan').textContent)"
+            )
+            assert plan.startswith(method)
+
+        checks = dict.fromkeys(("replica_lag", "following"), "warning: late")
+        shown = browser.ask(
+            f"drawHealth({json.dumps({'ok': True, 'checks': checks})});"
+            "[byId('health').textContent, byId('problems').textContent]"
+        )
+        assert shown == ["Healthy, with warnings", "replica_lag: warning: late"]
