@@ -1,6 +1,6 @@
-"""A colony in memory: processes are added, given to executors, finished and counted.
+"""A tour of the ColonyOS adapter: adds, assigns, finishes and counts processes in memory.
 
-Run it: python examples/colonyos_demo.py
+Usage: python examples/colonyos_demo.py
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ COLONY, TYPE = "demo", "python"
 
 
 def new_process(funcname: str) -> Process:
-    """A process that any executor of the colony and type may have."""
+    """Create a process that any executor of the colony and type can run."""
     conditions = Conditions(colonyname=COLONY, executortype=TYPE)
     return Process.create(FunctionSpec(funcname=funcname, priority=1, conditions=conditions))
 
 
 def stored(db: ColonyOSAdapter, process: Process) -> Process:
-    """The process as the database has it."""
+    """Read the current state of a process from the database."""
     found = db.get_process_by_id(process.processid)
     assert found is not None
     return found
 
 
 def demo(db: ColonyOSAdapter) -> None:
-    """Tell what happens, step by step."""
+    """Take a process through its life cycle and print each step."""
     db.add_colony(Colony(name=COLONY))
     print(f"colony: {db.get_colony_by_name(COLONY)}")
 
@@ -51,20 +51,20 @@ def demo(db: ColonyOSAdapter) -> None:
     db.assign(executor.executorid, process)
     running = stored(db, process)
     ours = running.assignedexecutorid == executor.executorid
-    print(f"assigned: state {running.state} (RUNNING), by that executor: {ours}")
+    print(f"assigned: state {running.state} (RUNNING), to this executor: {ours}")
 
     try:
         db.assign("another executor", process)
     except ProcessStateError as error:
-        print(f"refused: {error}")
+        print(f"second assignment rejected: {error}")
 
     db.mark_successful(process.processid)
-    print(f"marked: state {stored(db, process).state} (SUCCESS)")
+    print(f"finished: state {stored(db, process).state} (SUCCESS)")
 
     for number in range(3):
         db.add_process(new_process(f"later {number}"))
-    print(f"found waiting: {len(db.find_waiting_processes(COLONY, TYPE, '', '', 10))}")
-    print(f"found successful: {len(db.find_successful_processes(COLONY, TYPE, '', '', 10))}")
+    print(f"waiting processes: {len(db.find_waiting_processes(COLONY, TYPE, '', '', 10))}")
+    print(f"successful processes: {len(db.find_successful_processes(COLONY, TYPE, '', '', 10))}")
     print(
         f"colonies: {db.count_colonies()}, processes: {db.count_processes()}, "
         f"executors: {db.count_executors()}"

@@ -1,7 +1,7 @@
-"""Jobs on a cluster of three nodes, whose leader is killed half way.
+"""Runs jobs on a three-node cluster and kills the leader halfway through.
 
     python -m examples.cluster [--jobs N] [--workers N]
 
-node.py is a node that works on the jobs, and __main__.py starts three of them, kills one, and
-proves that each job was done once.
+node.py is one node with its workers. __main__.py starts three nodes, kills the leader, and verifies
+that each job ran exactly once.
 """

@@ -1,4 +1,4 @@
-"""Starts three nodes, has them do jobs, kills the leader half way, and proves what came of it."""
+"""Run jobs on a three-node cluster, kill the leader halfway through, and verify the result."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def free_addresses() -> dict[str, str]:
-    """Of this machine, by the names of the nodes."""
+    """Return an unused loopback address for each node name."""
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.socket()) for _ in NAMES]
         for each in sockets:
@@ -29,7 +29,7 @@ def free_addresses() -> dict[str, str]:
 
 
 class Nodes:
-    """The processes, and the lines that they say."""
+    """The node processes and their output."""
 
     def __init__(self, directory: Path, workers: int) -> None:
         self.directory, self.workers = directory, workers
@@ -55,16 +55,16 @@ class Nodes:
     def _listen(self, name: str, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None
         for line in process.stdout:
-            if line.endswith("\n"):  # a killed process may leave half of one
+            if line.endswith("\n"):  # a killed process may leave an incomplete line
                 self.lines.put((name, line.split()))
         if self.processes.get(name) is process:
-            self.lines.put((name, ["gone"]))
+            self.lines.put((name, ["exited"]))
 
     def next(self) -> tuple[str, list[str]]:
-        """Who says what."""
+        """Wait for the next line of output, and return the node's name and the words."""
         name, words = self.lines.get()
-        if words == ["gone"]:
-            raise SystemExit(f"node {name} has ended by itself")
+        if words == ["exited"]:
+            raise SystemExit(f"node {name} exited unexpectedly")
         return name, words
 
     def wait_ready(self, count: int) -> None:
@@ -72,7 +72,7 @@ class Nodes:
             count -= self.next()[1] == ["ready"]
 
     def begin(self, name: str) -> None:
-        """Let its workers start."""
+        """Start the workers of a node."""
         pipe = self.processes[name].stdin
         assert pipe is not None
         pipe.write("begin\n")
@@ -83,10 +83,10 @@ class Nodes:
         process.kill()
         process.wait()
         self.listeners[name].join()
-        self.lines.put((name, ["killed"]))  # after all that it said
+        self.lines.put((name, ["killed"]))  # queued after all of its output
 
     def stop(self) -> None:
-        """Have all close, and wait for them."""
+        """Shut down all nodes and wait for them to exit."""
         stopping, self.processes = self.processes, {}
         for process in stopping.values():
             assert process.stdin is not None
@@ -97,7 +97,7 @@ class Nodes:
 
 
 def work(nodes: Nodes, total: int) -> set[str]:
-    """Let the nodes do all jobs, and kill the leader half way; the jobs acknowledged as done."""
+    """Run all jobs and kill the leader halfway through. Return the ids of the acknowledged jobs."""
     done: set[str] = set()
     working = set(NAMES)
     killed, died = "", 0.0
@@ -114,7 +114,7 @@ def work(nodes: Nodes, total: int) -> set[str]:
             _, job, leader = words
             done.add(job)
             if died and leader not in (killed, "None"):
-                print(f"{time.monotonic() - died:.2f} s later {leader} led, and the work went on")
+                print(f"failed over to {leader}: work resumed in {time.monotonic() - died:.2f} s")
                 died = 0.0
             if not killed and 2 * len(done) >= total and leader in nodes.processes:
                 killed = leader
@@ -124,8 +124,8 @@ def work(nodes: Nodes, total: int) -> set[str]:
     return done
 
 
-def prove(nodes: Nodes, total: int, acknowledged: set[str]) -> bool:
-    """Ask each node for all that it has, and say what is true of it."""
+def verify(nodes: Nodes, total: int, acknowledged: set[str]) -> bool:
+    """Read all documents from each node and print the checks. Return whether all of them pass."""
     states = []
     for address in nodes.addresses.values():
         with velocity.connect(address) as db:
@@ -139,25 +139,26 @@ def prove(nodes: Nodes, total: int, acknowledged: set[str]) -> bool:
         and runs.get(id) == (1, {"worker": fields["worker"]})
         for id, (_, fields) in jobs.items()
     )
-    proofs = {
+    checks = {
         f"none of the {total:,} jobs was lost": len(jobs) == total,
-        f"each of the {total:,} jobs was claimed once and done once": once,
-        f"all {len(acknowledged):,} jobs that were acknowledged are done": acknowledged
-        <= runs.keys(),
+        f"each of the {total:,} jobs was claimed once and ran once": once,
+        f"all {len(acknowledged):,} acknowledged jobs are done": acknowledged <= runs.keys(),
         "all three nodes have the same documents": states[0] == states[1] == states[2],
     }
-    for claim, holds in proofs.items():
-        print(f"{'proved' if holds else 'NOT TRUE'}: {claim}")
-    return all(proofs.values())
+    for description, passed in checks.items():
+        print(f"{'verified' if passed else 'FAILED'}: {description}")
+    return all(checks.values())
 
 
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="examples.cluster", description=__doc__)
-    parser.add_argument("--jobs", type=int, default=2000, help="how many (default: 2,000)")
-    parser.add_argument("--workers", type=int, default=8, help="threads of each node (default: 8)")
+    parser.add_argument("--jobs", type=int, default=2000, help="number of jobs (default: 2000)")
+    parser.add_argument("--workers", type=int, default=8, help="threads per node (default: 8)")
     options = parser.parse_args(arguments)
-    if options.jobs < 2 or options.workers < 1:
-        parser.error("--jobs is 2 or more, --workers 1 or more")
+    if options.jobs < 2:
+        parser.error(f"--jobs must be at least 2, got {options.jobs}")
+    if options.workers < 1:
+        parser.error(f"--workers must be at least 1, got {options.workers}")
     with tempfile.TemporaryDirectory() as directory:
         nodes = Nodes(Path(directory), options.workers)
         try:
@@ -170,13 +171,13 @@ def main(arguments: list[str] | None = None) -> int:
                 jobs.create_index("worker")
                 db.create_collection("runs", consistency="strong")
                 jobs.put_many((f"j{n}", {"state": "waiting"}) for n in range(options.jobs))
-            print(f"three nodes have {options.jobs:,} jobs")
+            print(f"loaded {options.jobs:,} jobs into a three-node cluster")
             start = time.monotonic()
             for name in NAMES:
                 nodes.begin(name)
             acknowledged = work(nodes, options.jobs)
-            print(f"all jobs were done after {time.monotonic() - start:.1f} s")
-            return 0 if prove(nodes, options.jobs, acknowledged) else 1
+            print(f"finished all jobs in {time.monotonic() - start:.1f} s")
+            return 0 if verify(nodes, options.jobs, acknowledged) else 1
         finally:
             nodes.stop()
 

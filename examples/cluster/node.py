@@ -1,8 +1,8 @@
-"""One node of the cluster, and the workers that take jobs through it.
+"""One cluster node, with worker threads that claim and finish jobs.
 
-It says on standard output what the parent process wants to know, one line each: `ready`, `done JOB
-LEADER` for each job that is acknowledged, and `end` when there is nothing left. It closes when its
-standard input ends.
+The node reports to its parent on standard output, one line per event: `ready`, `done JOB LEADER`
+for each acknowledged job, and `end` when no jobs are left. It shuts down when its standard input
+is closed.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ import threading
 from velocity import BatchOperation, ClusterConfig, Compare, Config, UnavailableError, VelocityDB
 
 
-def say(*words: object) -> None:
+def report(*words: object) -> None:
     sys.stdout.write(" ".join(map(str, words)) + "\n")
     sys.stdout.flush()
 
 
 class Worker(threading.Thread):
-    """Takes one job at a time and does it.
+    """Claims and finishes one job at a time.
 
-    The job names its worker while it runs. So a worker that was killed, or whose call got no
-    answer, finds in the database what it was doing.
+    A running job records the name of its worker. After a restart, or a call with an unknown
+    outcome, the worker looks up its unfinished job by that name.
     """
 
     def __init__(self, db: VelocityDB, name: str) -> None:
@@ -31,22 +31,22 @@ class Worker(threading.Thread):
 
     def run(self) -> None:
         mine = {"state": "running", "worker": self.name}
-        sure = False  # whether this worker has no job
+        idle = False  # True if this worker is known to hold no claim
         while True:
             try:
-                job = None if sure else self._jobs.find_one(mine)
+                job = None if idle else self._jobs.find_one(mine)
                 if job is None:
                     claim = {"$set": mine, "$inc": {"claims": 1}}
                     job = self._jobs.find_one_and_update({"state": "waiting"}, claim)
                 if job is None:
                     return
                 self._finish(job.id)
-                sure = True
-            except UnavailableError:  # no leader for a moment: what was asked may be done, or not
-                sure = False
+                idle = True
+            except UnavailableError:  # during a failover: the write may or may not be applied
+                idle = False
 
     def _finish(self, id: str) -> None:
-        """One step: the job is done, and its run is written down."""
+        """Mark the job as done and record its run, atomically."""
         mine = {"state": "running", "worker": self.name}
         finished = self._db.transact(
             compare=[Compare("jobs", id, fields=mine)],
@@ -56,22 +56,22 @@ class Worker(threading.Thread):
             ],
         )
         if finished.succeeded:
-            say("done", id, self._db.cluster.leader())
+            report("done", id, self._db.cluster.leader())
 
 
 def main(name: str, directory: str, workers: str, *addresses: str) -> None:
-    """addresses: NAME=HOST:PORT of all nodes, this one included."""
+    """Run a node. `addresses` has NAME=HOST:PORT for every node, including this one."""
     peers = dict(each.split("=") for each in addresses)
     listen = peers.pop(name)
     with VelocityDB(Config(directory, cluster=ClusterConfig(name, listen, peers))) as db:
-        say("ready")
-        sys.stdin.readline()  # the parent has made the collections
+        report("ready")
+        sys.stdin.readline()  # wait until the parent has created the collections
         threads = [Worker(db, f"{name}-{number}") for number in range(int(workers))]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
-        say("end")
+        report("end")
         sys.stdin.read()
 
 

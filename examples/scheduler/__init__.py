@@ -2,7 +2,7 @@
 
     python -m examples.scheduler [--dir DATA] [--jobs N]
 
-jobs.py is what executors can do, executors.py the threads and asyncio tasks that do it, wakeup.py
-how they hear of work, server.py what is done by the clock, progress.py what one sees, and
-__main__.py submits the work and checks what came of it.
+jobs.py defines the job functions, and executors.py runs them in threads and asyncio tasks.
+wakeup.py notifies executors of new work, server.py runs the periodic tasks, and progress.py draws
+the progress bar. __main__.py submits the work and verifies the results.
 """

@@ -1,4 +1,4 @@
-"""Runs the scheduler on some work of every kind, and checks what came of it."""
+"""Run jobs, a workflow, deadlines, a cron and a generator, and verify the results."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ from velocity.colonyos import (
 COLONY = "example"
 THREADS = 3
 TEXT = "the quick brown fox jumps over the lazy dog and then the other dogs bark at the fox"
-ARGUMENTS, TRIGGER = 25, 10  # of the generator: ten to a workflow
+ARGUMENTS, TRIGGER = 25, 10  # the generator's arguments: in total, and per workflow
 CRON_RUNS = 2
 
 
 def spec(kind: str, name: str, *args: object, **settings: object) -> FunctionSpec:
-    """What is to be done: kind of executor, function, arguments, and any field of FunctionSpec."""
+    """Build a FunctionSpec from an executor type, a function name, arguments and other fields."""
     conditions = Conditions(colonyname=COLONY, executortype=kind)
     conditions.dependencies = list(settings.pop("after", []))
     given = {"maxexectime": 30, "maxretries": 3, **settings}
@@ -44,7 +44,7 @@ def spec(kind: str, name: str, *args: object, **settings: object) -> FunctionSpe
 
 
 def submit_jobs(db: ColonyOSAdapter, jobs: int) -> None:
-    """Single processes, every tenth of them urgent, for threads and for asyncio."""
+    """Submit independent processes for threads and asyncio. Every tenth has high priority."""
     for number in range(jobs):
         priority = 10 if number % 10 == 0 else 0
         work = (
@@ -57,7 +57,7 @@ def submit_jobs(db: ColonyOSAdapter, jobs: int) -> None:
 
 
 def submit_workflow(db: ColonyOSAdapter) -> str:
-    """Split a text, count in three processes at once, add up; the graph's id."""
+    """Submit a word count (split, three parallel counts, sum) and return its graph id."""
     counting = [
         spec("thread", "count_words", letters, nodename=f"count-{letters}", after=["split"])
         for letters in ("abcdefgh", "ijklmnop", "qrstuvwxyz")
@@ -75,16 +75,16 @@ def submit_workflow(db: ColonyOSAdapter) -> str:
 
 
 def submit_deadlines(db: ColonyOSAdapter) -> list[str]:
-    """One process that takes too long, and one that nobody comes to fetch; their ids."""
+    """Submit a process that runs too long and one that is never assigned. Return their ids."""
     slow = Process.create(spec("async", "hang", maxexectime=1, maxretries=0))
-    unwanted = Process.create(spec("nobody", "digest", "text", maxwaittime=1))
-    for process in (slow, unwanted):
+    unassignable = Process.create(spec("nobody", "digest", "text", maxwaittime=1))
+    for process in (slow, unassignable):
         db.add_process(process)
-    return [slow.processid, unwanted.processid]
+    return [slow.processid, unassignable.processid]
 
 
-def start_clockwork(db: ColonyOSAdapter) -> str:
-    """A cron that starts a process each second, whose id is returned; a generator and arguments."""
+def add_cron_and_generator(db: ColonyOSAdapter) -> str:
+    """Add a cron that runs every second, and a generator with arguments. Return the cron's id."""
     each_second = WorkflowSpec(
         colonyname=COLONY,
         functionspecs=[spec("thread", "digest", "tick", nodename="tick", label="cron")],
@@ -116,12 +116,12 @@ def start_clockwork(db: ColonyOSAdapter) -> str:
 
 
 def labelled(db: ColonyOSAdapter, label: str) -> list[Process]:
-    """The successful processes with a label."""
+    """Return the successful processes that have a label."""
     return db.find_successful_processes(COLONY, "", label, "", 1000)
 
 
 def wait_until_done(db: velocity.VelocityDB, adapter: ColonyOSAdapter, cron_id: str) -> None:
-    """Follow what ends; no more runs of the cron once there were enough; until nothing is left."""
+    """Wait until all processes have finished. Remove the cron once it has run CRON_RUNS times."""
     stopped = False
     with db["processes"].watch({"state": {"$gte": SUCCESS}}) as ended:
         while True:
@@ -136,29 +136,29 @@ def wait_until_done(db: velocity.VelocityDB, adapter: ColonyOSAdapter, cron_id: 
 
 
 def check(db: ColonyOSAdapter, jobs: int, graph_id: str, deadlines: list[str]) -> list[str]:
-    """What is not as it should be."""
-    wrong = []
+    """Return a description of each unexpected result."""
+    failures = []
     graph = db.get_process_graph_by_id(graph_id)
     total = labelled(db, "sum")
     words = len(TEXT.split())
     if graph is None or graph.state != SUCCESS or [each.output for each in total] != [[words]]:
-        wrong.append(f"the workflow did not count {words} words")
+        failures.append(f"the workflow did not count {words} words")
     for process_id in deadlines:
         process = db.get_process_by_id(process_id)
         ended = process is not None and process.state == FAILED and process.errors[0]
         if not ended or "time limit exceeded" not in ended:
-            wrong.append(f"process {process_id} was not failed for its deadline")
+            failures.append(f"process {process_id} did not fail at its deadline")
     now = counts(db, COLONY)
     if now.failed != len(deadlines):
-        wrong.append(f"{now.failed} processes failed")
+        failures.append(f"expected {len(deadlines)} failed processes, got {now.failed}")
     at_least = jobs + 1 + len(graph.rootprocessids if graph else []) + CRON_RUNS
     if now.successful < at_least:
-        wrong.append(f"only {now.successful} of at least {at_least} processes were done")
-    return wrong
+        failures.append(f"expected at least {at_least} successful processes, got {now.successful}")
+    return failures
 
 
 async def run(directory: str, jobs: int) -> list[str]:
-    """All of it; what is not as it should be."""
+    """Run the scheduler until all work is done, and return the failed checks."""
     with velocity.open(directory, storage_mode="persistent") as db, ColonyOSAdapter(db) as adapter:
         adapter.add_colony(Colony(colonyid=random_id(), name=COLONY))
         wakeup, server, progress = Wakeup(db), Server(adapter), Progress(adapter, COLONY)
@@ -168,13 +168,13 @@ async def run(directory: str, jobs: int) -> list[str]:
         ]
         for thread in (server, progress, *threads):
             thread.start()
-        executor = AsyncExecutor(adapter, wakeup, COLONY, "loop", ASYNC_JOBS, at_once=50)
+        executor = AsyncExecutor(adapter, wakeup, COLONY, "loop", ASYNC_JOBS, concurrency=50)
         executing = asyncio.create_task(executor.run())
 
         submit_jobs(adapter, jobs)
         graph_id = submit_workflow(adapter)
         deadlines = submit_deadlines(adapter)
-        cron_id = start_clockwork(adapter)
+        cron_id = add_cron_and_generator(adapter)
         await asyncio.to_thread(wait_until_done, db, adapter, cron_id)
 
         executor.stop()
@@ -187,15 +187,15 @@ async def run(directory: str, jobs: int) -> list[str]:
 
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="examples.scheduler", description=__doc__)
-    parser.add_argument("--dir", help="a new directory for the database; else one that goes again")
-    parser.add_argument("--jobs", type=int, default=200, help="single processes to submit")
+    parser.add_argument("--dir", help="new data directory (default: a temporary directory)")
+    parser.add_argument("--jobs", type=int, default=200, help="number of jobs (default: 200)")
     options = parser.parse_args(arguments)
     with tempfile.TemporaryDirectory() as folder:
-        wrong = asyncio.run(run(options.dir or folder, options.jobs))
-    for line in wrong:
-        print(f"wrong: {line}", file=sys.stderr)
-    print("everything was done" if not wrong else "not everything was done")
-    return 1 if wrong else 0
+        failures = asyncio.run(run(options.dir or folder, options.jobs))
+    for line in failures:
+        print(f"FAILED: {line}", file=sys.stderr)
+    print("some checks failed" if failures else "all checks passed")
+    return 1 if failures else 0
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Executors: what takes processes from the queue and does them.
+"""Executors take processes from the queue and run them.
 
-assign_process gives each process to one executor only, so they need nothing else to agree on who
-does what.
+assign_process assigns each process to exactly one executor, so executors need no other
+coordination.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from velocity.colonyos import (
 
 
 def register(db: ColonyOSAdapter, colony: str, kind: str, name: str) -> str:
-    """An executor of the colony, approved; its id."""
+    """Add and approve an executor, and return its id."""
     executor = Executor(
         executorid=random_id(), executortype=kind, executorname=name, colonyname=colony
     )
@@ -35,7 +35,7 @@ def succeed(db: ColonyOSAdapter, process: Process, output: list[object]) -> None
     try:
         db.close_successful(process.processid, output)
     except ProcessStateError:
-        pass  # its deadline has passed meanwhile: the result comes too late
+        pass  # the deadline passed while the job ran, so the result is discarded
 
 
 def fail(db: ColonyOSAdapter, process: Process, error: Exception) -> None:
@@ -46,7 +46,7 @@ def fail(db: ColonyOSAdapter, process: Process, error: Exception) -> None:
 
 
 class ThreadExecutor(threading.Thread):
-    """One thread that does one process after another."""
+    """A thread that runs one process at a time."""
 
     def __init__(
         self, db: ColonyOSAdapter, wakeup: Wakeup, colony: str, name: str, jobs: Mapping[str, Job]
@@ -58,31 +58,33 @@ class ThreadExecutor(threading.Thread):
 
     def run(self) -> None:
         while not self._stopping:
-            seen = self._wakeup.count  # before looking, so that nothing is missed
+            seen = self._wakeup.count  # read before the query, so that no wakeup is lost
             process = self._db.assign_process(self._colony, self._id)
             if process is None:
                 self._wakeup.wait(seen)
             else:
-                self._do(process)
+                self._execute(process)
 
     def stop(self) -> None:
-        """End after the process at hand."""
+        """Stop after the current process."""
         self._stopping = True
         self._wakeup.wake()
         self.join()
 
-    def _do(self, process: Process) -> None:
+    def _execute(self, process: Process) -> None:
         try:
             output = self._jobs[process.spec.funcname](process)
-        except Exception as error:  # whatever a job raises is its process's failure
+        except Exception as error:  # any exception fails the process
             fail(self._db, process, error)
         else:
             succeed(self._db, process, output)
 
 
 class AsyncExecutor:
-    """Many processes at once in one event loop. The database is asked in between: that takes
-    microseconds, which is less than handing the call to a thread would."""
+    """Runs many processes concurrently in one event loop.
+
+    It calls the database directly: a call takes microseconds, less than a handoff to a thread.
+    """
 
     def __init__(
         self,
@@ -91,11 +93,11 @@ class AsyncExecutor:
         colony: str,
         name: str,
         jobs: Mapping[str, AsyncJob],
-        at_once: int,
+        concurrency: int,
     ) -> None:
         self._db, self._colony, self._jobs = db, colony, jobs
         self._id = register(db, colony, "async", name)
-        self._slots = asyncio.Semaphore(at_once)
+        self._slots = asyncio.Semaphore(concurrency)
         self._changed = asyncio.Event()
         self._stopping = False
         loop = asyncio.get_running_loop()
@@ -105,31 +107,31 @@ class AsyncExecutor:
         running: set[asyncio.Task[None]] = set()
         while not self._stopping:
             await self._slots.acquire()
-            self._changed.clear()  # before looking, so that nothing is missed
+            self._changed.clear()  # clear before the query, so that no wakeup is lost
             process = None if self._stopping else self._db.assign_process(self._colony, self._id)
             if process is None:
                 self._slots.release()
                 await self._changed.wait()
                 continue
-            task = asyncio.create_task(self._do(process))
+            task = asyncio.create_task(self._execute(process))
             running.add(task)
             task.add_done_callback(running.discard)
         for task in running:
             task.cancel()
 
     def stop(self) -> None:
-        """Take no more; what still runs is cancelled."""
+        """Stop taking processes, and cancel those that are running."""
         self._stopping = True
         self._changed.set()
 
-    async def _do(self, process: Process) -> None:
+    async def _execute(self, process: Process) -> None:
         seconds = process.spec.maxexectime
         try:
             job = self._jobs[process.spec.funcname](process)
             output = await asyncio.wait_for(job, seconds if seconds > 0 else None)
         except asyncio.TimeoutError:
-            pass  # the server fails the process or queues it again, as it says
-        except Exception as error:  # whatever a job raises is its process's failure
+            pass  # the server fails or requeues the process, depending on maxretries
+        except Exception as error:  # any exception fails the process
             fail(self._db, process, error)
         else:
             succeed(self._db, process, output)

@@ -1,6 +1,6 @@
-"""What the executors can do: functions from a process's arguments and input to its output.
+"""The job functions. Each computes a process's output from its arguments and input.
 
-An executor calls the one that the process names. What it raises fails the process.
+An executor calls the function that the process specifies. An exception fails the process.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ AsyncJob = Callable[[Process], Awaitable[list[Any]]]
 
 
 def count_primes(process: Process) -> list[Any]:
-    """How many primes lie below the first argument."""
+    """Count the primes below the first argument."""
     below = process.spec.args[0]
     sieve = bytearray([1]) * below
     for number in range(2, int(below**0.5) + 1):
@@ -27,39 +27,39 @@ def count_primes(process: Process) -> list[Any]:
 
 
 def digest(process: Process) -> list[Any]:
-    """The SHA-256 of the text given as argument."""
+    """Return the SHA-256 digest of the first argument."""
     return [hashlib.sha256(process.spec.args[0].encode()).hexdigest()]
 
 
 def split(process: Process) -> list[Any]:
-    """The words of a text: the first step of the workflow."""
+    """Split a text into words. This is the first step of the workflow."""
     return process.spec.args[0].split()
 
 
 def count_words(process: Process) -> list[Any]:
-    """Of the words that the parent gave, those that begin with the letters named."""
+    """Count the input words that start with one of the letters in the first argument."""
     letters = tuple(process.spec.args[0])
     return [sum(word.lower().startswith(letters) for word in process.input)]
 
 
 def add_up(process: Process) -> list[Any]:
-    """The sum of what the parents gave: the last step."""
+    """Sum the outputs of the parent processes. This is the last step of the workflow."""
     return [sum(process.input)]
 
 
 def count_arguments(process: Process) -> list[Any]:
-    """How many arguments a generator packed."""
+    """Count the arguments that a generator packed."""
     return [len(process.spec.args)]
 
 
 async def fetch(process: Process) -> list[Any]:
-    """Stands for a request to a server: the answer takes its time, and many wait at once."""
+    """Simulate a network request, which spends its time waiting."""
     await asyncio.sleep(process.spec.kwargs["seconds"])
-    return [f"answer to {process.spec.args[0]}"]
+    return [f"response to {process.spec.args[0]}"]
 
 
 async def hang(process: Process) -> list[Any]:
-    """Never ends by itself: what the deadlines are for."""
+    """Wait forever, to demonstrate deadlines."""
     await asyncio.Event().wait()
     return []
 

@@ -1,4 +1,4 @@
-"""Progress: one line that says how far the work is, kept up to date while it goes on."""
+"""A one-line progress bar."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Counts:
 
 
 def counts(db: ColonyOSAdapter, colony: str) -> Counts:
-    """Each is read from an index; the four are not of one moment."""
+    """Count the processes in each state from an index. The four counts are not a snapshot."""
     return Counts(
         db.count_waiting_processes_by_colony_name(colony),
         db.count_running_processes_by_colony_name(colony),
@@ -48,7 +48,7 @@ def line(now: Counts) -> str:
 
 
 class Progress(threading.Thread):
-    """Draws the line over and over on a terminal; elsewhere once, at the end."""
+    """Redraws the progress bar on a terminal. Other streams get one line at the end."""
 
     def __init__(self, db: ColonyOSAdapter, colony: str, out: TextIO = sys.stderr) -> None:
         super().__init__(name="progress")

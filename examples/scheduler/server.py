@@ -1,4 +1,4 @@
-"""Server: what has to be done by the clock, a few times a second."""
+"""The scheduler's periodic tasks, which run several times per second."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ PERIOD = 0.2  # seconds
 
 
 class Server(threading.Thread):
-    """Ends processes past their deadlines, and starts what generators and crons are to start."""
+    """Enforces deadlines, and runs the generators and crons that are due."""
 
     def __init__(self, db: ColonyOSAdapter) -> None:
         super().__init__(name="server")

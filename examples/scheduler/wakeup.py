@@ -1,7 +1,7 @@
-"""Wakeup: tells executors that there is a process to take, as soon as there is one.
+"""Wakes up executors as soon as a process can be assigned.
 
-One thread watches the collection of processes. An executor that finds none waits for the next
-change, which it cannot miss: it says up to which one it has looked.
+One thread reads the change stream of the `processes` collection and counts the changes. An executor
+reads the count before it queries, and then waits for a higher count, so it cannot miss a change.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ CLAIMABLE = {"state": WAITING, "isassigned": False, "waitforparents": False}
 
 class Wakeup:
     def __init__(self, db: velocity.VelocityDB) -> None:
-        self._changed = threading.Condition()  # guards what follows
+        self._changed = threading.Condition()  # guards _count and _listeners
         self._count = 0  # changes so far
         self._listeners: list[Callable[[], None]] = []
         self._watch = db["processes"].watch(CLAIMABLE)
@@ -29,17 +29,17 @@ class Wakeup:
         return self._count
 
     def wait(self, seen: int) -> None:
-        """Return when there was a change after the first *seen* ones."""
+        """Block until the change count exceeds `seen`."""
         with self._changed:
             self._changed.wait_for(lambda: self._count > seen)
 
     def listen(self, listener: Callable[[], None]) -> None:
-        """Have *listener* called after each change, by another thread."""
+        """Register a function to call after each change. It runs in another thread."""
         with self._changed:
             self._listeners.append(listener)
 
     def wake(self) -> None:
-        """As if there had been a change: whoever waits looks, also at whether to stop."""
+        """Wake up all executors, so that they check for work or for a request to stop."""
         with self._changed:
             self._count += 1
             listeners = list(self._listeners)
@@ -52,5 +52,5 @@ class Wakeup:
         self._thread.join()
 
     def _run(self) -> None:
-        for _ in self._watch:  # ends when it is closed
+        for _ in self._watch:  # ends when the change stream is closed
             self.wake()

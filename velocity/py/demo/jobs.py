@@ -72,7 +72,7 @@ def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
                 try:
                     fields = _parse(line)
                     if fields["number"] in seen:
-                        raise ValueError(f"job {fields['number']} is there already")
+                        raise ValueError(f"duplicate job number {fields['number']}")
                 except ValueError as error:
                     report(f"{path}:{line_number}: {error}")
                     continue
@@ -91,14 +91,14 @@ def _open(path: str) -> io.BufferedIOBase:
 def _parse(line: bytes) -> dict[str, Any]:
     columns = line.split()
     if len(columns) != COLUMN_COUNT:
-        raise ValueError(f"{COLUMN_COUNT} columns are wanted, not {len(columns)}")
+        raise ValueError(f"expected {COLUMN_COUNT} columns, got {len(columns)}")
     fields = {}
     for name, position in COLUMNS.items():
         try:
             fields[name] = int(columns[position])
         except ValueError:
             text = columns[position].decode(errors="replace")
-            raise ValueError(f"{name}: {text!r} is not a whole number") from None
+            raise ValueError(f"{name} must be an integer, got {text!r:.80}") from None
     if fields["number"] < 0:
-        raise ValueError(f"number: {fields['number']} is below 0")
+        raise ValueError(f"number must be a non-negative integer, got {fields['number']}")
     return fields

@@ -11,6 +11,7 @@ from velocity.py.backup.verify import verify
 from velocity.py.config.settings import Config
 from velocity.py.demo.report import WorkerResult
 from velocity.py.records.enums import StorageMode
+from velocity.py.runtime.aliases import without_aliases
 
 FAULTS_SHOWN = 10
 
@@ -24,10 +25,10 @@ class Proof:
 
     def check(self, claim: str, faults: list[str]) -> None:
         if not faults:
-            self.lines.append(f"proved: {claim}")
+            self.lines.append(f"verified: {claim}")
             return
         self.holds = False
-        self.lines.append(f"NOT TRUE: {claim}: {len(faults):,} exceptions")
+        self.lines.append(f"FAILED: {claim} (violations: {len(faults):,})")
         self.lines.extend(f"  {fault}" for fault in faults[:FAULTS_SHOWN])
 
 
@@ -42,12 +43,13 @@ def prove(
     total = len(numbers)
     proof.check(f"none of the {total:,} jobs was lost or altered", list(_lost(jobs, numbers)))
     proof.check(f"each of the {total:,} jobs ran exactly once", list(_not_once(jobs, runs)))
-    proof.check("each version is that of its history of claims", list(_versions(jobs)))
+    proof.check("each job's version matches its number of claims", list(_versions(jobs)))
     _acknowledged(proof, mode, first, second)
-    failed_checks = [f"{check}: {text}" for check, text in health.checks.items() if text != "ok"]
-    proof.check("the database is well", failed_checks)
+    checks = without_aliases(health.checks)
+    failed_checks = [f"{check}: {text}" for check, text in checks.items() if text != "ok"]
+    proof.check("all health checks pass", failed_checks)
     report = verify(directory)
-    proof.check(f"all {report.records:,} records on disk are whole", report.errors)
+    proof.check(f"all {report.records:,} records on disk are intact", report.errors)
     return proof
 
 
@@ -56,7 +58,7 @@ def _lost(jobs: dict[str, Document], numbers: dict[str, int]) -> Iterator[str]:
         if id not in jobs:
             yield f"{id} is missing"
         elif jobs[id]["number"] != number:
-            yield f"{id} has number {jobs[id]['number']}, {number} was loaded"
+            yield f"{id} has number {jobs[id]['number']}, expected {number}"
     yield from (f"{id} was never loaded" for id in jobs.keys() - numbers.keys())
 
 
@@ -75,7 +77,7 @@ def _not_once(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[
             yield f"{id} ran {run.version} times"
         elif (run["executor"], run["attempt"]) != (job["executor"], job["attempt"]):
             yield f"{id} was finished by {job['executor']} but run by {run['executor']}"
-    yield from (f"{id} ran but is no job" for id in runs.keys() - jobs.keys())
+    yield from (f"{id} has a run but no job" for id in runs.keys() - jobs.keys())
 
 
 def _versions(jobs: dict[str, Document]) -> Iterator[str]:
@@ -88,9 +90,12 @@ def _versions(jobs: dict[str, Document]) -> Iterator[str]:
 def _acknowledged(proof: Proof, mode: str, first: WorkerResult, second: WorkerResult) -> None:
     """Check acknowledged writes. Only non-persistent modes may lose the last flush_interval."""
     lost = max(0, first.done - second.done_before)
-    found = f"{first.done:,} jobs were acknowledged as done before the kill"
+    acknowledged = f"{first.done:,} jobs acknowledged before the kill"
     if mode == StorageMode.PERSISTENT.value:
-        faults = [f"{second.done_before:,} were found"] if lost else []
-        proof.check(f"{found}, none was lost", faults)
+        faults = [f"only {second.done_before:,} were found"] if lost else []
+        proof.check(f"all {acknowledged} were recovered as done", faults)
     else:
-        proof.lines.append(f"{found}; {lost:,} were lost and run again, as {mode} allows")
+        proof.lines.append(
+            f"note: {lost:,} of the {acknowledged} had to run again "
+            f"({mode} mode can lose the last flush_interval of writes)"
+        )

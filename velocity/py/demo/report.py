@@ -16,7 +16,7 @@ class WorkerResult:
 
     done: int = 0
     lost: int = 0  # compare-and-swaps that another thread won
-    taken_back: int = 0  # jobs requeued because a killed process had claimed them
+    requeued: int = 0  # jobs requeued because a killed process had claimed them
     done_before: int = 0  # jobs already done when it opened the database
     open_seconds: float = 0.0  # from process start to the first claim
     seconds: float = 0.0  # since the first claim
@@ -43,7 +43,7 @@ def facts_of(
         "claim_microseconds": _percentiles(claims),
         "finish_microseconds": _percentiles(finishes),
         "reopen_seconds": second.open_seconds,
-        "taken_back": second.taken_back,
+        "taken_back": second.requeued,
         "memory": second.memory,
         "disk": second.disk,
     }
@@ -61,16 +61,16 @@ def print_table(total: int, load_seconds: float, first: WorkerResult, second: Wo
     seconds = first.seconds + second.seconds
     done = first.done + second.done
     rows = [
-        ("load", f"{total / load_seconds:,.0f} jobs/s"),
-        ("claim and finish", f"{done / seconds:,.0f} jobs/s"),
+        ("load throughput", f"{total / load_seconds:,.0f} jobs/s"),
+        ("claim and finish throughput", f"{done / seconds:,.0f} jobs/s"),
         ("claim latency", _latency(claims)),
         ("finish latency", _latency(finishes)),
-        ("claims lost to another thread", f"{first.lost + second.lost:,}"),
-        ("reopen after the kill", f"{second.open_seconds:.2f} s, process start included"),
-        ("claims taken back", f"{second.taken_back:,}"),
-        ("memory of the database", f"{second.memory / MEGABYTE:,.1f} MiB"),
-        ("memory of the worker process", f"{second.resident / MEGABYTE:,.1f} MiB"),
-        ("disk", f"{second.disk / MEGABYTE:,.1f} MiB"),
+        ("claim conflicts", f"{first.lost + second.lost:,}"),
+        ("recovery time", f"{second.open_seconds:.2f} s, including process startup"),
+        ("jobs requeued after the kill", f"{second.requeued:,}"),
+        ("database memory", f"{second.memory / MEGABYTE:,.1f} MiB"),
+        ("worker process memory (peak)", f"{second.resident / MEGABYTE:,.1f} MiB"),
+        ("disk usage", f"{second.disk / MEGABYTE:,.1f} MiB"),
     ]
     print()
     for name, value in rows:

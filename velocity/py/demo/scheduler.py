@@ -55,7 +55,7 @@ class Demo:
             return tempfile.mkdtemp(prefix="velocity-demo-")
         os.makedirs(self._keep, exist_ok=True)
         if os.listdir(self._keep):
-            raise ConfigError(f"--keep: {self._keep!r} is not possible; allowed: a new directory")
+            raise ConfigError(f"--keep must be a new or empty directory, got {self._keep!r}")
         return self._keep
 
     def _run(self, directory: str) -> int:
@@ -65,14 +65,14 @@ class Demo:
         self._load(directory, jobs)
         load_seconds = time.perf_counter() - start
         total = len(numbers)
-        print(f"loaded {total:,} jobs into {directory} ({self._mode}) in {load_seconds:.2f} s")
+        print(f"loaded {total:,} jobs into {directory} ({self._mode} mode) in {load_seconds:.2f} s")
         try:
             first = self._work(directory, 1, total, kill_at=total // 2)
             print(
                 f"killed the worker process (SIGKILL) after {first.done:,} jobs were "
                 "acknowledged as done"
             )
-            start = time.perf_counter()
+            print("starting a second worker process to finish the remaining jobs")
             second = self._work(directory, 2, total, kill_at=None)
         except WorkerFailed as error:
             print(f"velocity: {error}", file=sys.stderr)
@@ -84,7 +84,7 @@ class Demo:
         for line in proof.lines:
             print(line)
         if self._keep is not None:
-            print(f"the database is in {directory}")
+            print(f"kept the database in {directory}")
         return 0 if proof.holds else 1
 
     def _make_jobs(self) -> list[Job]:
@@ -92,9 +92,9 @@ class Demo:
             return list(synthetic_jobs(self._jobs or 0))
         jobs = list(islice(trace_jobs(self._trace, self._bad_line), self._jobs))
         if self._bad_lines > BAD_LINES_SHOWN:
-            print(f"skipped: {self._bad_lines:,} lines in all", file=sys.stderr)
+            print(f"skipped: {self._bad_lines:,} lines in total", file=sys.stderr)
         if len(jobs) < 2:
-            raise TraceError(f"{self._trace}: holds {len(jobs)} jobs, 2 are wanted at least")
+            raise TraceError(f"{self._trace}: the demo requires at least 2 jobs, got {len(jobs)}")
         return jobs
 
     def _bad_line(self, text: str) -> None:
@@ -132,7 +132,7 @@ class Demo:
             print()
         expected = 0 if kill_at is None else -signal.SIGKILL
         if code != expected:
-            raise WorkerFailed(f"worker process {number} ended with exit code {code}")
+            raise WorkerFailed(f"worker process {number} exited unexpectedly with status {code}")
         return result
 
     def _start(
@@ -161,7 +161,7 @@ class Demo:
     def _record_report(result: WorkerResult, message: dict[str, Any], seconds: float) -> None:
         if message["kind"] == "ready":
             result.open_seconds = seconds
-            result.taken_back = message["taken_back"]
+            result.requeued = message["requeued"]
             result.done_before = message["done_before"]
             return
         result.done, result.lost = message["done"], message["lost"]

@@ -84,7 +84,7 @@ class Executor(threading.Thread):
         )
         self.finishes.add(time.perf_counter_ns() - start)
         if not finished.succeeded:
-            raise RuntimeError(f"{id} was claimed by {self.name} and then taken away")
+            raise RuntimeError(f"{self.name} lost its claim on {id} before finishing the job")
         self.done += 1
 
 
@@ -92,7 +92,7 @@ def candidates_of(db: VelocityDB) -> tuple[list[Candidate], int, int]:
     """Requeue abandoned claims. Return (waiting jobs, number requeued, number done)."""
     jobs = db["jobs"]
     waiting: list[Candidate] = []
-    taken_back = done = 0
+    requeued = done = 0
     for job in jobs.scan():
         state, attempt = job["state"], job["attempt"]
         if state == "done":
@@ -101,9 +101,9 @@ def candidates_of(db: VelocityDB) -> tuple[list[Candidate], int, int]:
         if state == "running":
             left = {"state": "running", "attempt": attempt}
             jobs.compare_and_swap(job.id, left, {"state": "waiting", "executor": None})
-            taken_back += 1
+            requeued += 1
         waiting.append((job.id, attempt))
-    return waiting, taken_back, done
+    return waiting, requeued, done
 
 
 def shares(waiting: list[Candidate], threads: int) -> list[list[Candidate]]:
@@ -124,7 +124,7 @@ class Worker:
     ) -> None:
         self._start = time.perf_counter()
         self._db = VelocityDB(Config(directory, storage_mode=mode))
-        waiting, self._taken_back, self._done_before = candidates_of(self._db)
+        waiting, self._requeued, self._done_before = candidates_of(self._db)
         lists = shares(waiting, threads)
         may_finish = None if finishes is None else threading.Semaphore(finishes)
         self._executors = [
@@ -133,7 +133,7 @@ class Worker:
         ]
 
     def run(self) -> None:
-        self._send("ready", taken_back=self._taken_back, done_before=self._done_before)
+        self._send("ready", requeued=self._requeued, done_before=self._done_before)
         self._start = time.perf_counter()
         for executor in self._executors:
             executor.start()

@@ -142,7 +142,7 @@ class SimulatedStateMachine:
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
         if index != self.applied[0] + 1:
-            raise InvariantViolation(f"entry {index} is applied after {self.applied[0]}")
+            raise InvariantViolation(f"entry {index} was applied right after {self.applied[0]}")
         self.step()
         self.unsynced.append((index, term, data, members))
         result = self.live.step(index, term, data, members)

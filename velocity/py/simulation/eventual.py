@@ -31,7 +31,7 @@ EPOCH = 1_800_000_000  # start of a simulation, in seconds since 1970
 class Image(NamedTuple):
     """The contents of an engine, including stamps."""
 
-    rows: list[tuple[int, str, str, Any]]  # stamp, collection, ID, and the tail of `write_row`
+    rows: list[tuple[int, str, str, Any]]  # stamp, collection, id, and the tail of `write_row`
     local_writes: int  # the number of writes that the node had made
 
 
@@ -55,7 +55,7 @@ class EventualStateMachine:
     def __init__(self, members: Members, start: int, step: Step, applied: Callable[..., None]):
         self.initial, self.step, self.on_applied = (members, start), step, applied
         self.installed = 0
-        # The (ID, clock, value) of each client write on this node.
+        # The (id, clock, value) of each client write on this node.
         self.local_writes: list[tuple[str, int, Any]] = []
         self.now: Callable[[], int]
 
@@ -101,7 +101,7 @@ class EventualStateMachine:
             documents.put(id, {"value": value})
         found, record = documents.get(id), self.db.clock_records(NAME).get(id)
         if (None if found is None else found["value"]) != value:
-            raise InvariantViolation("a node does not see its own newest write")
+            raise InvariantViolation(f"{self.name} cannot read its own latest write of {id}")
         self.local_writes.append((id, clock_of(found, record, self.name)[0], value))
 
     def values(self) -> dict[str, tuple[int, Any]]:
@@ -133,7 +133,7 @@ class EventualStateMachine:
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
         if index != self.applied[0] + 1:
-            raise InvariantViolation(f"entry {index} is applied after {self.applied[0]}")
+            raise InvariantViolation(f"entry {index} was applied right after {self.applied[0]}")
         self.step()
         node, payload = unpacked(data)
         if node in members.all:
@@ -248,7 +248,7 @@ class EventualWorld(World):
     site: Any = EventualNode
 
     def __init__(self, *values: Any) -> None:
-        self.newest: dict[str, tuple[int, str, Any]] = {}  # the newest write in the log, by ID
+        self.newest: dict[str, tuple[int, str, Any]] = {}  # the newest write in the log, by id
         super().__init__(*values)
 
     def applied(
@@ -266,7 +266,7 @@ class EventualWorld(World):
             site.machine.outbox.mark_sent()
         if index in self.chosen:
             if self.chosen[index] != (term, data, members):
-                raise InvariantViolation(f"two values at {index}")
+                raise InvariantViolation(f"different entries were applied at index {index}")
             return
         self.chosen[index] = term, data, members
         self._record_members(members)
@@ -314,6 +314,6 @@ class EventualWorld(World):
             actual = {id: value for id, (_, value) in state.items()}
             wrong = sorted(set(actual.items()) ^ set(expected.items()))
             if wrong:
-                raise InvariantViolation(f"{name} has not the newest writes: {wrong[:3]}")
+                raise InvariantViolation(f"{name} differs from the latest writes: {wrong[:3]}")
             if state != next(iter(states.values())):
-                raise InvariantViolation(f"{name} has other versions")
+                raise InvariantViolation(f"document versions on {name} differ from another node's")

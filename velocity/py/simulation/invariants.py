@@ -48,7 +48,9 @@ class Invariants:
             self.chosen[index] = entry
             self._record_members(members)
         elif self.chosen[index] != entry:
-            raise InvariantViolation(f"two values at {index}: {self.chosen[index]} and {entry}")
+            raise InvariantViolation(
+                f"different entries were applied at index {index}: {self.chosen[index]} and {entry}"
+            )
         if data is not None and result != "too old":
             self._acknowledge(site, index, data)
 
@@ -60,7 +62,9 @@ class Invariants:
         if pending and pending[0] is site.node:
             del self.pending[request]
             if position <= pending[1]:
-                raise InvariantViolation("a write took a place before it was asked for")
+                raise InvariantViolation(
+                    "a write was ordered before an operation that completed before the write began"
+                )
             self.completed_index = max(self.completed_index, position)
             self.completed_by_key[key] = max(self.completed_by_key[key], position)
             self.count["acknowledged writes"] += 1
@@ -69,9 +73,11 @@ class Invariants:
         if members == self.members:
             return
         if len(set(members.voters) ^ set(self.members.voters)) > 1:
-            raise InvariantViolation(f"two voters changed at once: {self.members}, {members}")
+            raise InvariantViolation(
+                f"more than one voter changed at once, from {self.members} to {members}"
+            )
         if set(members.all) & self.left:
-            raise InvariantViolation(f"a node that had left is a member again: {members}")
+            raise InvariantViolation(f"a removed node is a member again: {members}")
         removed = set(self.members.all) - set(members.all)
         self.left |= removed
         self.removed += sorted(removed)
@@ -86,7 +92,10 @@ class Invariants:
             stamps = {key: index for key, (_, index) in site.machine.live.stamps.items()}
             seen = site.machine.applied[0] if key is None else stamps.get(key, 0)
             if seen < before:
-                raise InvariantViolation(f"stale {mode} read on {site.name}: {seen} < {before}")
+                raise InvariantViolation(
+                    f"stale {mode} read on {site.name}: expected index {before} or later, "
+                    f"got {seen}"
+                )
             if key is None:
                 self.completed_index = max(self.completed_index, seen)
                 self.completed_by_key |= Counter(stamps)
@@ -105,14 +114,14 @@ class Invariants:
         if self.leaders.setdefault(term, site.name) != site.name:
             raise InvariantViolation(f"two leaders in term {term}")
         if site.name not in node.voters:
-            raise InvariantViolation("a leader that is no voter")
+            raise InvariantViolation(f"leader {site.name} is not a voter")
         if self.count["newest term"] < term:
             self.count["newest term"] = term
             self.count["leaders"] += 1
         for index in range(log.first_index + 1, self.commit + 1):
             entry_term, commit_term = self.committed[index]
             if commit_term < term and (index > log.last_index or log.term_at(index) != entry_term):
-                raise InvariantViolation(f"the leader of term {term} lacks entry {index}")
+                raise InvariantViolation(f"the leader of term {term} lacks committed entry {index}")
         for index in range(self.commit + 1, node.raftCommitIndex + 1):
             entry_term = log.term_at(index) if index >= log.first_index else self.chosen[index][0]
             self.committed[index] = entry_term, term
@@ -124,10 +133,10 @@ class Invariants:
         for index in range(2, self.commit + 1):
             term, data, members, result = self.chosen[index]
             if expected.step(index, term, data, members) != result:
-                raise InvariantViolation(f"another result at {index}")
+                raise InvariantViolation(f"the result of entry {index} differs from a log replay")
         for name in self.members.all:
             if vars(sites[name].machine.live) != vars(expected):
-                raise InvariantViolation(f"another state on {name}")
+                raise InvariantViolation(f"the state of {name} differs from a log replay")
 
 
 def pick(choose: random.Random, sites: list[SimulatedNode]) -> SimulatedNode | None:

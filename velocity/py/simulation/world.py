@@ -17,7 +17,7 @@ from velocity.py.simulation.disks import REQUEST, InvariantViolation
 from velocity.py.simulation.invariants import Invariants, pick
 from velocity.py.simulation.site import SimulatedNode
 
-FAULTS = ("die", "cut", "sleep", "jump", "power")
+FAULTS = ("crash", "partition", "pause", "jump", "power")
 CLIENTS = 6
 KEYS = 4
 
@@ -32,7 +32,7 @@ class FastTiming(Timing):
 class World(Invariants):
     timing = FastTiming
     site = SimulatedNode
-    cluster = 0  # the cluster ID; if 0, the first leader chooses one
+    cluster = 0  # the cluster id; if 0, the first leader chooses one
 
     def __init__(self, nodes: int, seed: int, changes: bool = True) -> None:
         names = tuple(f"n{number}" for number in range(1, nodes + 1))
@@ -144,7 +144,7 @@ class World(Invariants):
             self._read(site, self.random.choice(self.modes))
         else:
             site.do(site.node.compact, self.random.randrange(8))
-            self.count["logs cut"] += 1
+            self.count["log compactions"] += 1
 
     def _write(self, site: SimulatedNode) -> None:
         assert site.node is not None
@@ -185,7 +185,7 @@ class World(Invariants):
             if site.do(
                 site.node.membership.transfer_leadership, self.random.choice(members.voters)
             ):
-                self.count["hand-overs"] += 1
+                self.count["leadership transfers"] += 1
         elif roll < 0.25:
             site.do(site.node.membership.change, "learner", self.random.choice(members.voters))
         elif roll < 0.65 and len(members.all) > 2:
@@ -201,17 +201,17 @@ class World(Invariants):
 
     def _inject(self, kind: str, site: SimulatedNode | None) -> None:
         choose = self.random
-        if kind == "cut":
+        if kind == "partition":
             self.severed = set() if self.severed else self._some_links()
         elif kind == "power":
             for each in self.sites.values():
                 if each.node:
                     each.crash()
                     each.start()
-            self.count["all restarted"] += 1
-        elif site and kind == "die":
+            self.count["cluster restarts"] += 1
+        elif site and kind == "crash":
             site.crash_countdown = choose.randrange(1, 15)
-        elif site and kind == "sleep":
+        elif site and kind == "pause":
             self.pause(site, choose.choice([0.05, 0.3, 0.4, 0.5, 0.6, 1, 2]))
         elif site and kind == "jump":
             site.offset += choose.uniform(-1, 4)
@@ -252,7 +252,7 @@ class World(Invariants):
                 break
         else:
             raise InvariantViolation(
-                "all faults have ended, and still not all agree, or a seat is free"
+                "the cluster did not converge, or left a voter slot empty, after all faults ended"
             )
         self.count["snapshots"] = sum(site.machine.installed for site in self.sites.values())
         self.check_convergence(self.sites)
