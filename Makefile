@@ -1,22 +1,22 @@
-# Everything happens in .venv, made from PYTHON (3.10 or newer) with a C compiler at hand.
-# The core is built in place, and again only when its sources have changed.
+# All targets use the virtual environment .venv, created from PYTHON (3.10 or newer). They require
+# a C compiler. The core is built in place, and rebuilt only when its sources change.
 
 PYTHON ?= python3
 VENV := .venv
 PY := $(VENV)/bin/python
 PIP := $(PY) -m pip --disable-pip-version-check -q
 JOBS := $(shell getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1)
-# Some tests wait for processes most of the time: there is one worker more than processors.
+# Some tests mostly wait for subprocesses, so use one more worker than there are CPUs.
 export PYTEST_XDIST_AUTO_NUM_WORKERS ?= $(shell expr $(JOBS) + 1)
 PYTEST := $(PY) -m pytest -n auto --dist worksteal
-# By hand, since editable installs that compile do so from scratch every time.
+# Install without the extensions: an editable install would recompile them from scratch every time.
 INSTALL := VELOCITY_EXTENSIONS= $(PIP) install --no-build-isolation -e
 SOURCES := setup.py $(shell find velocity/_core -name '*.[ch]' -o -name '*.pyx' -o -name '*.px[di]')
 BUILT := build/.built
 comma := ,
 # Runs a command, and shows its output only if it fails.
 quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
-# Container images often set it. Tests start a thousand interpreters: each would compile the package.
+# Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: build demo cluster-demo test test-all conformance handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint portability docs wheel sdist clean
@@ -48,7 +48,7 @@ $(VENV)/.zig: $(VENV)/.base
 	@$(call quietly,$(PIP) install "ziglang>=0.14")
 	@touch $@
 
-# The stores that `make bench` compares with; whatever is not to be had is left out.
+# The databases that `make bench` compares with. Unavailable ones are skipped.
 $(VENV)/.peers: $(VENV)/.dev
 	$(PY) -m bench.peers.install
 	@touch $@
@@ -57,7 +57,7 @@ $(VENV)/.docs: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[docs]")
 	@touch $@
 
-# As old as the beginning of the build: what is changed during it is built the next time.
+# The marker has the build's start time, so files edited during a build are rebuilt next time.
 $(BUILT): $(SOURCES) | $(VENV)/.base
 	@mkdir -p build && touch $@.begun
 	@echo "Compiling the core; this takes a few minutes."
@@ -87,12 +87,12 @@ conformance: build $(VENV)/.test
 
 handles: conformance
 
-# Many crash states under the log, and each call on files failing in turn: see docs/operations/durability.md.
+# Simulates power failures, and fails each file operation in turn. See docs/operations/durability.md.
 crash: build $(VENV)/.test
 	$(PYTEST) tests/crash/test_power_loss.py tests/crash/test_each_call.py -q \
 		--crash-states=100000 --crash-calls=all $(ARGS)
 
-# The suite on another build of the core, in a copy of the tree: docs/internals/testing.md.
+# Runs the tests on a special build of the core, in a copy of the tree. See docs/internals/testing.md.
 debug asan freethreaded: $(VENV)/.test
 	tools/test-build.sh $@ $(ARGS)
 
@@ -103,15 +103,15 @@ tsan: $(VENV)/.test
 fuzz: build
 	tools/fuzz.sh $(ARGS)
 
-# An hour of mixed load in each storage mode, or as ARGS say: docs/internals/testing.md.
+# Runs an hour of mixed load in each storage mode, by default. See docs/internals/testing.md.
 soak: build $(VENV)/.test
 	MALLOC_ARENA_MAX=1 PYTHONPATH=tests $(PY) -m support.soak $(ARGS)
 
-# Ten minutes in which nodes of a cluster are killed and replaced: docs/internals/testing.md. Needs Go.
+# Kills and replaces cluster nodes for ten minutes. Requires Go. See docs/internals/testing.md.
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
 
-# Schedules of a cluster in the simulation, shared among the processors: docs/internals/testing.md.
+# Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/testing.md.
 SCHEDULES ?= 100000
 simulate: build $(VENV)/.test
 	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \
@@ -129,15 +129,15 @@ lint: build $(VENV)/.dev
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 
-# The C sources must compile for macOS and for Linux with musl: docs/internals/testing.md.
+# Checks that the C sources compile for macOS and Linux with musl. See docs/internals/testing.md.
 portability: $(VENV)/.zig
 	$(PY) tools/check_portability.py
 
-# The documentation as a site, in build/site; a warning is an error.
+# Builds the documentation site in build/site. Warnings are errors.
 docs: build $(VENV)/.docs
 	NO_MKDOCS_2_WARNING=1 $(VENV)/bin/mkdocs build --strict --quiet $(ARGS)
 
-# Without what an earlier one has left in build/lib*: wheels take all of it.
+# Removes build/lib* first, because stale files there would end up in the wheel.
 wheel: $(VENV)/.base
 	rm -rf dist build/lib*
 	$(PIP) wheel --no-build-isolation --no-deps -w dist .

@@ -1,10 +1,10 @@
 """Builds the C core. Metadata is in pyproject.toml.
 
-Switches (environment):
+Environment variables:
   VELOCITY_DEBUG=1            assertions on every invariant, -O1 at most, debug symbols
   VELOCITY_SANITIZE=address   -fsanitize=address,undefined (also: thread)
   VELOCITY_EXTENSIONS=a,b     build only these extensions (empty: none)
-  VELOCITY_REPOSITORY=URL     where the project lives, on GitHub: its links in the metadata
+  VELOCITY_REPOSITORY=URL     the GitHub repository, for the links in the package metadata
 """
 
 import copy
@@ -24,8 +24,9 @@ from setuptools.command.build_ext import build_ext
 
 CORE = "velocity/_core"
 
-# The layers of the core: each uses only those before it. An extension is one .pyx over the C files
-# of some: `engine` is the database, the others let parts be tested and measured on their own.
+# The layers of the core. Each uses only those before it. An extension is one .pyx file plus the C
+# files of some layers. `engine` is the database; the others allow parts to be tested and measured
+# in isolation.
 LAYERS = (
     "base",
     "heap",
@@ -84,15 +85,15 @@ def compile_flags():
         return flags, [f"-fsanitize={kinds}"]
     if os.environ.get("VELOCITY_DEBUG"):
         return flags, []
-    # The core is many small files: a put is a fifth faster when calls between them are inlined.
-    # Lines for a debugger would be half of a wheel; symbols, which perf needs, stay.
+    # The core has many small files. Inlining across them (LTO) makes a put about 20% faster.
+    # Debug line tables would be half of the wheel, so they are stripped. Symbols stay, for perf.
     lto = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
     return [*flags, lto, "-fno-plt"], [lto, "-O3", "-Wl,-S"]
 
 
 def extensions():
     named = os.environ.get("VELOCITY_EXTENSIONS", ",".join(EXTENSIONS))
-    wanted = [name for name in named.split(",") if name]
+    selected = [name for name in named.split(",") if name]
     compile_args, link_args = compile_flags()
     macros = [("CYTHON_USE_TYPE_SPECS", "0")]
     if sysconfig.get_config_var("Py_GIL_DISABLED"):
@@ -113,12 +114,12 @@ def extensions():
             extra_compile_args=compile_args,
             extra_link_args=[*link_args, "-pthread"],
         )
-        for name in wanted
+        for name in selected
     ]
 
 
 def metadata():
-    """The page of the package; there its links to files of this tree need the repository."""
+    """Return the long description and URLs. Relative README links point to the repository."""
     readme = Path("README.md").read_text(encoding="utf-8")
     urls = {}
     if repository := os.environ.get("VELOCITY_REPOSITORY"):
@@ -138,13 +139,16 @@ def metadata():
 
 
 class BuildExtensions(build_ext):
-    """Extensions share C files and are built side by side: each has a place for its objects, lest
-    one is linked while another writes it."""
+    """Gives each extension its own directory for object files.
+
+    Extensions share C files and are built in parallel, so one could otherwise link an object file
+    while another writes it.
+    """
 
     def finalize_options(self):
         super().finalize_options()
         if self.inplace:
-            # Else wheels would take over what was built here, for debugging perhaps.
+            # Keeps in-place builds, which may be debug builds, out of wheels.
             self.build_lib = str(Path("build", "inplace"))
         else:
             self.extensions = [e for e in self.extensions or () if not e.name.startswith(TESTING)]
@@ -155,8 +159,8 @@ class BuildExtensions(build_ext):
         super(BuildExtensions, one).build_extension(ext)
 
 
-def materials(distribution):
-    """What a wheel is made of and needs, as CycloneDX."""
+def sbom(distribution):
+    """Return the wheel's software bill of materials (SBOM) as CycloneDX JSON."""
     from cyclonedx.model import bom, component, license  # only wheels need them
     from cyclonedx.output.json import JsonV1Dot6
     from packageurl import PackageURL
@@ -165,7 +169,7 @@ def materials(distribution):
         url = PackageURL("pypi", name=name.lower(), version=version)
         return component.Component(name=name, version=version, purl=url, bom_ref=str(url), **more)
 
-    whole = part(
+    root = part(
         distribution.get_name(),
         distribution.get_version(),
         licenses=[license.DisjunctiveLicense(id="MIT")],
@@ -174,28 +178,28 @@ def materials(distribution):
         part(
             "Cython",
             Cython.__version__,
-            description="its C code is in the extensions",
+            description="its generated C code is compiled into the extensions",
             licenses=[license.DisjunctiveLicense(id="Apache-2.0")],
         )
     ]
-    for wanted in distribution.install_requires:
-        name = re.match(r"[\w.-]+", wanted)[0]
-        parts.append(part(name, description=f"installed with the package: {wanted}"))
-    made = float(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
-    about = bom.BomMetaData(component=whole, timestamp=datetime.fromtimestamp(made, timezone.utc))
-    said = bom.Bom(components=parts, metadata=about)
-    said.register_dependency(whole, parts)
-    return JsonV1Dot6(said).output_as_string(indent=2)
+    for requirement in distribution.install_requires:
+        name = re.match(r"[\w.-]+", requirement)[0]
+        parts.append(part(name, description=f"runtime dependency: {requirement}"))
+    built = float(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
+    header = bom.BomMetaData(component=root, timestamp=datetime.fromtimestamp(built, timezone.utc))
+    document = bom.Bom(components=parts, metadata=header)
+    document.register_dependency(root, parts)
+    return JsonV1Dot6(document).output_as_string(indent=2)
 
 
 class BuildWheel(bdist_wheel):
-    """A wheel has its bill of materials where PEP 770 wants it."""
+    """Adds the SBOM to the wheel, at the location that PEP 770 specifies."""
 
     def write_wheelfile(self, wheelfile_base, *args, **more):
         super().write_wheelfile(wheelfile_base, *args, **more)
-        place = Path(wheelfile_base, "sboms")
-        place.mkdir()
-        Path(place, "velocitydb.cdx.json").write_text(materials(self.distribution), "utf-8")
+        directory = Path(wheelfile_base, "sboms")
+        directory.mkdir()
+        Path(directory, "velocitydb.cdx.json").write_text(sbom(self.distribution), "utf-8")
 
 
 setup(
@@ -208,7 +212,7 @@ setup(
             "language_level": "3",
             "binding": False,
             "embedsignature": True,
-            "embedsignature.format": "clinic",  # what inspect.signature reads
+            "embedsignature.format": "clinic",  # the format that inspect.signature parses
             "freethreading_compatible": True,
             "boundscheck": bool(os.environ.get("VELOCITY_DEBUG")),
             "wraparound": False,

@@ -8,7 +8,7 @@ import tempfile
 source_trees = [path for path in sys.path if os.path.exists(os.path.join(path or ".", "setup.py"))]
 sys.path[:] = [path for path in sys.path if path not in source_trees]
 
-import velocity  # noqa: E402  (never the source tree, so the path comes first)
+import velocity  # noqa: E402  (after the source tree is removed from sys.path)
 
 SECOND_PROCESS = """
 import os, sys, velocity

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Builds a free-threaded CPython (--disable-gil), for the stress tests that only threads without a GIL can fail.
+# Builds a free-threaded CPython (--disable-gil), to test for races that the GIL hides.
 #
 #   tools/build-freethreaded.sh DESTINATION [TARBALL]
 #
-# DESTINATION  where it is installed; its python is DESTINATION/bin/python3
-# TARBALL      CPython source, .tar.xz or .tar.gz; without one, apt fetches Debian's source package
+# DESTINATION  installation prefix; the interpreter is DESTINATION/bin/python3
+# TARBALL      CPython source, .tar.xz or .tar.gz (default: Debian's source package, fetched by apt)
 #
-# Environment: PACKAGE (python3.13), SUITE (trixie), JOBS (all cores). The apt lists of the machine are
-# left as they are: the source entry lives in a private directory beside the build. -O2 and no PGO: the
-# tests want a correct interpreter soon, not a fast one late.
+# Environment: PACKAGE (python3.13), SUITE (trixie), JOBS (all cores). The system's apt lists are not
+# modified: the source entry is in a temporary directory. The build uses -O2 without PGO, because
+# build time matters more here than interpreter speed.
 set -euo pipefail
 
 usage() {
@@ -22,7 +22,7 @@ fetch_source() {
     uri=$(apt-get indextargets --format '$(REPO_URI)' \
         'Origin: Debian' 'Component: main' 'Identifier: Packages' | awk 'NR == 1')
     if [ -z "$uri" ]; then
-        echo "build-freethreaded: apt knows no Debian archive; run 'apt-get update' or give a tarball" >&2
+        echo "build-freethreaded: apt has no Debian archive. Run 'apt-get update' or pass a tarball" >&2
         return 1
     fi
     mkdir -p "$work/lists/partial" "$work/cache/archives/partial"
@@ -50,8 +50,8 @@ mkdir "$work/source"
 tar -xf "$tarball" -C "$work/source" --strip-components=1
 cd "$work/source"
 
-# Upstream's --with-ensurepip needs the bundled wheel, which some source packages leave out; a
-# virtual environment made by the caller's pip works without it.
+# --with-ensurepip requires the bundled wheel, which some source packages omit. A virtual
+# environment created with the caller's pip works without it.
 ensurepip=install
 ls Lib/ensurepip/_bundled/pip-*.whl > /dev/null 2>&1 || ensurepip=no
 

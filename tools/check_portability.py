@@ -39,7 +39,7 @@ CANARY = "#include <stdlib.h>\nint canary(void) { return on_exit(0, 0); }\n"
 
 
 def errors(source: Path, target: str) -> str:
-    """The compiler's messages if it rejects the file, or an empty string."""
+    """Return the compiler's messages if it rejects the file, otherwise an empty string."""
     with tempfile.TemporaryDirectory() as directory:  # `zig cc -fsyntax-only` always fails
         command = [ZIG, "cc", "-target", target, *FLAGS, "-c", source, "-o", f"{directory}/out.o"]
         done = subprocess.run(command, capture_output=True, text=True)

@@ -3,13 +3,13 @@
 #
 #   tools/fuzz.sh [SECONDS [TARGET...]]
 #
-# SECONDS  of CPU time for each target (60), so that a busy machine makes no run shorter
-# TARGET   a file of tests/fuzz without its .c (all but canary)
+# SECONDS  CPU time per target (default: 60), so that a busy machine does not shorten a run
+# TARGET   name of a file in tests/fuzz, without .c (default: all except canary)
 #
-# Environment: CLANG (clang), PYTHON (.venv/bin/python; `decode` has it inside), JOBS: targets at a
-# time (1). First the canary must be found. Starts from tests/fuzz/corpus, laid out in
-# build/fuzz/kept; what is new goes to build/fuzz/corpus, inputs that fail to build/fuzz/found.
-# docs/internals/testing.md says what to do with one.
+# Environment: CLANG (clang), PYTHON (.venv/bin/python, which `decode` embeds), JOBS (1, the number
+# of concurrent targets). The fuzzer must first find the deliberate bug in the canary target.
+# The seed corpus, tests/fuzz/corpus, is unpacked into build/fuzz/kept. New inputs are saved in
+# build/fuzz/corpus, and failing inputs in build/fuzz/found. See docs/internals/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -28,14 +28,14 @@ core=(base buffer xxh3 lz value value_check value_compare value_lookup value_mer
 codec=(pynames pycodec pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then
-    echo "fuzz: clang is needed (Debian: clang and libclang-rt-dev); CLANG names another" >&2
+    echo "fuzz: $clang not found. Install it (Debian: clang, libclang-rt-dev) or set CLANG" >&2
     exit 1
 fi
 if [ ${#targets[@]} -eq 0 ]; then
     for file in tests/fuzz/*.c; do targets+=("$(basename "$file" .c)"); done
 fi
 
-# The directories and the library of the interpreter that `decode` embeds.
+# Prints the compiler or linker flags for the interpreter that `decode` embeds.
 python_flags() {
     "$python" - "$1" <<'PYTHON'
 import sys
@@ -69,7 +69,7 @@ build() {
         -o "$out/$target"
 }
 
-# Runs a target with arguments of libFuzzer's until it has used so many seconds of CPU time.
+# Runs target $2 for at most $1 seconds of CPU time. Other arguments are passed to libFuzzer.
 bounded() (
     ulimit -S -t "$1"
     exec "$out/$2" -print_final_stats=1 "${@:3}" > "$out/$2.log" 2>&1
@@ -92,7 +92,7 @@ done
 build canary
 if bounded 60 canary -artifact_prefix="$out/" ||
     ! grep -q heap-buffer-overflow "$out/canary.log"; then
-    echo "fuzz: the canary's fault was not found: the fuzzer finds nothing ($out/canary.log)" >&2
+    echo "fuzz: the fuzzer did not find the canary's deliberate bug. See $out/canary.log" >&2
     exit 1
 fi
 
@@ -101,7 +101,7 @@ report() {
         grep 'stat::number_of_executed_units' "$out/$1.log" | sed "s/.*: */$1: inputs /"
     else
         tail -n 40 "$out/$1.log" >&2
-        echo "fuzz: $1: a finding; $out/$1.log names the input" >&2
+        echo "fuzz: $1 failed. See $out/$1.log for the input" >&2
         return 1
     fi
 }

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Threads in the engine without Python, under ThreadSanitizer: tests/stress/core_*.c.
+# Runs the engine's C stress tests (tests/stress/core_*.c) under ThreadSanitizer, without Python.
 #
 #   tools/stress-core.sh [ROUNDS]
 #
-# ROUNDS  operations of each thread in each storage mode (3000)
+# ROUNDS  operations per thread and storage mode (default: 3000)
 #
-# Environment: CC (gcc). First a build with a race in it must be reported, or nothing would be.
+# Environment: CC (gcc). The sanitizer must first report the deliberate race in a canary build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

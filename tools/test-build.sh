@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Runs tests on another build of the core, in a copy of the tree: the one in place stays as it is.
+# Runs tests on a special build of the core. It uses a copy of the tree, so the in-place build stays.
 #
 #   tools/test-build.sh KIND [PYTEST ARGUMENT...]
 #
 # KIND          debug         assertions on every invariant
-#               asan          those, AddressSanitizer (also for leaks), UndefinedBehaviorSanitizer
+#               asan          debug, with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 #               tsan          ThreadSanitizer
-#               freethreaded  a CPython without a GIL, made by build-freethreaded.sh if need be
+#               freethreaded  CPython without the GIL, built by build-freethreaded.sh if necessary
 #
-# The copy is build/KIND and is brought up to date; docs/internals/testing.md says more. debug, asan and tsan
-# use the virtual environment of the tree.
+# The copy is in build/KIND and is updated on each run. debug, asan and tsan use the main tree's
+# virtual environment. See docs/internals/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -25,8 +25,8 @@ debug)
 asan)
     export VELOCITY_DEBUG=1 VELOCITY_SANITIZE=address
     preload=(libasan.so libubsan.so)
-    # From malloc, so that the sanitizer knows a freed object. SIGSEGV is left to itself: a test
-    # wants it.
+    # Python objects come from malloc, so that the sanitizer detects use after free. It does not
+    # handle SIGSEGV, because a test expects that signal.
     export PYTHONMALLOC=malloc
     export ASAN_OPTIONS=detect_leaks=1:handle_segv=0:log_path=$copy/report:log_exe_name=1
     export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
@@ -40,8 +40,8 @@ tsan)
 freethreaded)
     venv=$copy/.venv interpreter=$root/build/cpython-freethreaded/bin/python3
     [ -x "$interpreter" ] || tools/build-freethreaded.sh build/cpython-freethreaded
-    export PYTHON_GIL=0         # whatever a package of the tests would like
-    export PIP_PREFER_BINARY=1  # some packages have wheels for it only of older versions
+    export PYTHON_GIL=0         # even if an imported extension requires the GIL
+    export PIP_PREFER_BINARY=1  # some packages have free-threaded wheels only for older versions
     ;;
 *)
     sed -n '2,12s/^# \{0,1\}//p' "$0" >&2
@@ -49,7 +49,7 @@ freethreaded)
     ;;
 esac
 
-# Files as they are now, with their times, so that only what has changed is built again.
+# Copy the files with their modification times, so that only changed files are rebuilt.
 mkdir -p "$copy"
 find "$copy" \( -path "$copy/build" -o -path "$copy/.venv" \) -prune \
     -o -type f ! -name '*.so' -exec rm -f {} +
@@ -63,11 +63,11 @@ if [ ${#preload[@]} -gt 0 ]; then
     LD_PRELOAD=$(printf -- '-print-file-name=%s\n' "${preload[@]}" | xargs -n 1 ${CC:-cc} | xargs)
     export LD_PRELOAD
 fi
-# --capture=sys: what a sanitizer or an assertion writes before it ends the process is shown.
+# --capture=sys shows the output of a sanitizer or an assertion that aborts the process.
 status=0
 "$venv/bin/python" -m pytest -p no:cacheprovider --capture=sys -n auto --dist worksteal "$@" ||
     status=$?
-# What AddressSanitizer found, also in processes whose end nobody asks about: leaks of a worker.
+# Fail on any AddressSanitizer report, including leaks in workers whose exit status is ignored.
 if compgen -G "report.python*" >&2; then
     cat report.python* >&2
     status=1

@@ -22,7 +22,7 @@ jobs:
           python-version: "3.13"
       - run: python -m pip install build
       - run: python -m build --sdist
-      - name: A tag is the version of the package
+      - name: Check that the tag matches the package version
         if: startsWith(github.ref, 'refs/tags/v')
         run: test -f "dist/velocitydb-${GITHUB_REF_NAME#v}.tar.gz"
       - uses: actions/upload-artifact@v7
@@ -49,7 +49,7 @@ jobs:
           name: sdist
           path: sdist
       - run: echo "SDIST=$(ls sdist/*.tar.gz)" >> "$GITHUB_ENV"
-      - name: Build from the sdist, so that it is known to be complete
+      - name: Build wheels from the sdist, which verifies that it is complete
         uses: pypa/cibuildwheel@v4.4.0
         with:
           package-dir: ${{ env.SDIST }}
@@ -69,7 +69,7 @@ jobs:
         with:
           python-version: "3.13"
       - run: python -m pip install pip-audit
-      - name: Known weaknesses of what is installed with the package
+      - name: Check the dependencies for known vulnerabilities
         run: pip-audit .
 
   publish:
