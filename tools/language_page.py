@@ -1,14 +1,16 @@
-"""Writes the tables of docs/reference/aggregation-operators.md from the declarations of stages and operators.
+"""Generates the tables of docs/reference/aggregation-operators.md from the operators' docstrings.
 
     python tools/language_page.py
 
-A table stands between <!-- NAME --> and <!-- end -->. A test sees that the page is up to date.
+Each table replaces the text between <!-- NAME --> and <!-- end -->. Operators with the same syntax
+and description share a row. tests/docs/test_language_page.py checks that the page is up to date.
 """
 
 from __future__ import annotations
 
 import re
 import sys
+import textwrap
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -18,11 +20,20 @@ TABLE = re.compile(r"<!-- (\w+) -->\n.*?<!-- end -->", re.DOTALL)
 
 
 def _table(head: str, rows: Iterable[tuple[str, str, str]]) -> str:
-    lines = [f"| {head} | takes | |", "|---|---|---|"]
-    for name, argument, description in rows:
-        description = description.replace("|", "\\|")
-        lines.append(f"| `{name}` | `{argument}` | {description} |")
+    """Format (name, syntax, description) rows as a Markdown table."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for name, syntax, description in rows:
+        names.setdefault((syntax, description.replace("|", "\\|")), []).append(f"`{name}`")
+    lines = [f"| {head} | Syntax | Description |", "|---|---|---|"]
+    for (syntax, description), group in names.items():
+        lines.append(f"| {', '.join(group)} | `{_bracketed(syntax)}` | {description} |")
     return "\n".join(lines)
+
+
+def _bracketed(syntax: str) -> str:
+    """Show several positional arguments as the list in which they are passed."""
+    positional = re.fullmatch(r"[\w?, .]+", syntax) and ("," in syntax or syntax == "...")
+    return f"[{syntax}]" if positional else syntax
 
 
 def _expressions() -> str:
@@ -33,13 +44,13 @@ def _expressions() -> str:
         title, _, rest = (family.__doc__ or "").partition(".")
         own = [each for each in OPERATORS.values() if each.family == family.__name__.split(".")[-1]]
         rows = [(each.name, each.arguments, each.description) for each in own]
-        text = " ".join(rest.split())
-        parts.append(f"**{title}.** {text}".rstrip() + f"\n\n{_table('operator', rows)}")
-    return "\n\n".join(parts)
+        introduction = textwrap.fill(" ".join(rest.split()), 120)
+        parts += [f"### {title}", introduction, _table("Operator", rows)]
+    return "\n\n".join(filter(None, parts))
 
 
 def tables() -> dict[str, str]:
-    """Each table by its name."""
+    """Return the generated Markdown for each marker name."""
     from velocity.py.language.aggregate.declared import FILES, STAGES
     from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS
     from velocity.py.language.expressions.accumulators import ACCUMULATORS
@@ -47,19 +58,19 @@ def tables() -> dict[str, str]:
     files = [each.__name__ for each in FILES]
     stages = sorted(STAGES.items(), key=lambda item: files.index(item[1].compile.__module__))
     return {
-        "stages": _table("stage", [(name, s.argument, s.description) for name, s in stages]),
+        "stages": _table("Stage", [(name, s.argument, s.description) for name, s in stages]),
         "accumulators": _table(
-            "accumulator", [(name, a.arguments, a.description) for name, a in ACCUMULATORS.items()]
+            "Accumulator", [(name, a.arguments, a.description) for name, a in ACCUMULATORS.items()]
         ),
         "windows": _table(
-            "operator", [(name, w.argument, w.description) for name, w in WINDOW_FUNCTIONS.items()]
+            "Operator", [(name, w.argument, w.description) for name, w in WINDOW_FUNCTIONS.items()]
         ),
         "expressions": _expressions(),
     }
 
 
 def page(text: str) -> str:
-    """The page with its tables as the declarations are."""
+    """Return the page with its tables regenerated."""
     known = tables()
     return TABLE.sub(lambda found: f"<!-- {found[1]} -->\n{known[found[1]]}\n<!-- end -->", text)
 

@@ -1,20 +1,47 @@
-"""The tables of docs/reference/aggregation-operators.md are those of the declarations."""
+"""The tables of docs/reference/aggregation-operators.md match the registered operators."""
 
 from __future__ import annotations
 
 import importlib.util
+import re
 from pathlib import Path
 
+import pytest
+
+from velocity.py.language.aggregate.declared import STAGES
+from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS
+from velocity.py.language.expressions.accumulators import ACCUMULATORS
+from velocity.py.language.expressions.families import OPERATORS
+
 ROOT = Path(__file__).parents[2]
+REGISTRIES = {
+    "stages": STAGES,
+    "accumulators": ACCUMULATORS,
+    "windows": WINDOW_FUNCTIONS,
+    "expressions": OPERATORS,
+}
 
 
-def test_the_tables_are_up_to_date():
+@pytest.fixture(scope="module")
+def tool():
     spec = importlib.util.spec_from_file_location("language_page", ROOT / "tools/language_page.py")
-    tool = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(tool)
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+def test_the_tables_are_up_to_date(tool):
     text = tool.PAGE.read_text(encoding="utf-8")
     assert tool.page(text) == text, "run python tools/language_page.py"
-    for name, table in tool.tables().items():
-        assert table.count("\n| `$") >= 11, name
-        for line in table.splitlines():
-            assert not line.endswith("|  |"), f"says nothing: {line}"
+    assert [name for name, table in tool.tables().items() if table not in text] == []
+
+
+@pytest.mark.parametrize("table", REGISTRIES)
+def test_every_operator_is_described_once(tool, table):
+    rows = re.findall(r"^\| (`\$.*?) \| (.*?) \| (.*) \|$", tool.tables()[table], re.MULTILINE)
+    listed = [name for names, _, _ in rows for name in re.findall(r"\$\w+", names)]
+    assert len(listed) >= 11
+    assert sorted(listed) == sorted(REGISTRIES[table])
+    for names, syntax, description in rows:
+        assert description, f"{names} has no description"
+        assert not re.search(r"\b_(?!id\b)", syntax + description), f"{names} shows a private name"

@@ -18,7 +18,7 @@ def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, 
     if filter is None:
         return {}
     if not isinstance(filter, Mapping):
-        raise QueryError(f"filter: wants an object, not {type(filter).__name__}")
+        raise QueryError(f"filter must be a dict, got {type(filter).__name__}")
     converted: Mapping[str, Any] = plain(filter, default)
     return converted
 
@@ -27,7 +27,7 @@ def checked_update(update: Any, default: Default | None = None) -> Mapping[str, 
     """Return the update as a mapping, using a Document's current `fields`. Raises QueryError."""
     converted = plain(update.fields if isinstance(update, Document) else update, default)
     if not isinstance(converted, Mapping):
-        raise QueryError(f"update: wants an object, not {type(update).__name__}")
+        raise QueryError(f"update must be a dict, got {type(update).__name__}")
     return converted
 
 
@@ -37,9 +37,11 @@ def checked_count(name: str, count: Any) -> int | None:
         return None
     count = plain(count)
     if isinstance(count, bool) or not isinstance(count, int):
-        raise QueryError(f"{name}: wants a whole number or None, not {type(count).__name__}")
+        raise QueryError(
+            f"{name} must be a non-negative integer or None, got {type(count).__name__}"
+        )
     if count < 0:
-        raise QueryError(f"{name}: {count} is below 0")
+        raise QueryError(f"{name} must be a non-negative integer, got {count}")
     return min(count, sys.maxsize)
 
 
@@ -61,7 +63,7 @@ def _bound(what: str, text: Any) -> bytes:
     if text is None:
         return b""
     if not isinstance(text, str):
-        raise SchemaError(f"{what} must be a str, not {type(text).__name__}")
+        raise SchemaError(f"{what} must be a string, got {type(text).__name__}")
     return text.encode("utf-8", "surrogatepass")
 
 
@@ -75,12 +77,12 @@ def sort_of(sort: Any) -> Sort:
         sort = list(sort.items())
     if not isinstance(sort, (list, tuple)):
         kind = type(sort).__name__
-        raise QueryError(f"sort: wants a field, a list of fields or None, not {kind}")
+        raise QueryError(f"sort must be a field name, a list, a dict or None, got {kind}")
     fields = tuple(_sort_field(index, field) for index, field in enumerate(sort))
     seen: set[str] = set()
     for path, _ in fields:
         if path in seen:
-            raise QueryError(f"sort: {path!r} is named twice")
+            raise QueryError(f"sort has the field {path!r} more than once")
         seen.add(path)
     return fields
 
@@ -92,9 +94,11 @@ def _sort_field(index: int, field: Any) -> tuple[str, int]:
     elif isinstance(field, (list, tuple)) and len(field) == 2:
         path, direction = field
     else:
-        raise QueryError(f'sort: item {index}: wants "field", "-field" or (field, 1 or -1)')
+        raise QueryError(
+            f"sort item {index} must be 'field', '-field' or (field, 1 or -1), got {field!r:.80}"
+        )
     if not isinstance(path, str) or direction not in (1, -1) or isinstance(direction, bool):
-        raise QueryError(f"sort: item {index}: wants a field's name and 1 or -1")
+        raise QueryError(f"sort item {index} must be a field name and 1 or -1, got {field!r:.80}")
     check_path("sort", path)
     return path, direction
 
@@ -102,10 +106,14 @@ def _sort_field(index: int, field: Any) -> tuple[str, int]:
 def check_path(location: str, path: str) -> None:
     """Raise QueryError for an invalid path."""
     if not path or any(not part for part in path.split(".")):
-        raise QueryError(f"{location}: {path!r} is no path: names are joined by single dots")
+        raise QueryError(
+            f"{location}: a path must be field names separated by single dots, got {path!r}"
+        )
     try:
         path.encode()
     except UnicodeEncodeError:
-        raise QueryError(f"{location}: {path!r:.80} must be encodable in UTF-8") from None
+        raise QueryError(
+            f"{location}: a path must be encodable in UTF-8, got {path!r:.80}"
+        ) from None
     if path.startswith("$"):
-        raise QueryError(f"{location}: {path!r}: a field's name does not begin with $")
+        raise QueryError(f"{location}: a path must not start with '$', got {path!r}")

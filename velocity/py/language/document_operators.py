@@ -27,7 +27,7 @@ def _expr(spec: Any) -> Condition:
     try:
         expression = Compiler("").expression(spec)
     except RecursionError:
-        raise QueryError("the expression is nested too deep") from None
+        raise QueryError("the expression is nested too deeply") from None
     return lambda fields: is_true(expression(fields, {}))
 
 
@@ -37,12 +37,12 @@ def _json_schema(spec: Any) -> Condition:
     try:
         return compile_schema(spec)
     except RecursionError:
-        raise QueryError("the schema is nested too deep") from None
+        raise QueryError("the schema is nested too deeply") from None
 
 
 def _sample_rate(spec: Any) -> Condition:
     if not is_number(spec) or not 0 <= spec <= 1:
-        raise QueryError(f"wants a number from 0 to 1, not {spec!r:.80}")
+        raise QueryError(f"expected a number from 0 to 1, got {spec!r:.80}")
     return lambda _fields: random_fraction() < spec
 
 

@@ -14,6 +14,7 @@ from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import pattern_finder
 from velocity.py.language.expressions.objects import type_of
 from velocity.py.language.expressions.values import kind_of
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.equality import values_equal
 from velocity.py.values.ordering import is_number, order_key
 
@@ -38,16 +39,15 @@ _TEXTS = frozenset({"title", "description"})
 def compile_schema(spec: Any) -> Check:
     """Compile a schema. Raises QueryError with the location of an invalid keyword."""
     if not isinstance(spec, Mapping):
-        raise QueryError(f"wants an object, not {kind_of(spec)}")
+        raise QueryError(f"expected a dict, got {kind_of(spec)}")
     checks: list[Check] = []
     for name, argument in spec.items():
         if name in _TEXTS:
             if not isinstance(argument, str):
-                raise QueryError(f"{name}: wants a string, not {kind_of(argument)}")
+                raise QueryError(f"{name} must be a string, got {kind_of(argument)}")
             continue
         if name not in _KEYWORDS:
-            known = " ".join(sorted({*_KEYWORDS, *_TEXTS}))
-            raise QueryError(f"{name}: unknown keyword; known: {known}")
+            raise QueryError(unknown_name("keyword", name, [*_KEYWORDS, *_TEXTS]))
         try:
             checks.append(_KEYWORDS[name](argument, spec))
         except QueryError as error:
@@ -59,9 +59,9 @@ def _names(argument: Any, known: Any) -> set[str]:
     names = argument if isinstance(argument, (list, tuple)) else [argument]
     for name in names:
         if not isinstance(name, str) or name not in known:
-            raise QueryError(f"{name!r:.80} is no type; known: {' '.join(sorted(known))}")
+            raise QueryError(unknown_name("type", name, sorted(known)))
     if not names:
-        raise QueryError("wants one type or more")
+        raise QueryError("at least one type is required")
     return set(names)
 
 
@@ -81,13 +81,13 @@ def _bson_type(argument: Any, _spec: Any) -> Check:
 
 def _enum(argument: Any, _spec: Any) -> Check:
     if not isinstance(argument, (list, tuple)) or not argument:
-        raise QueryError("wants a list of one value or more")
+        raise QueryError(f"expected a non-empty list of values, got {argument!r:.80}")
     return lambda value: any(values_equal(value, one) for one in argument)
 
 
 def _number(argument: Any) -> Any:
     if not is_number(argument):
-        raise QueryError(f"wants a number, not {kind_of(argument)}")
+        raise QueryError(f"expected a number, got {kind_of(argument)}")
     return argument
 
 
@@ -105,15 +105,15 @@ def _bound(above: bool, argument: Any, spec: Mapping[str, Any]) -> Check:
 
 def _exclusive(keyword: str, argument: Any, spec: Mapping[str, Any]) -> Check:
     if not isinstance(argument, bool):
-        raise QueryError(f"wants true or false, not {kind_of(argument)}")
+        raise QueryError(f"expected a boolean, got {kind_of(argument)}")
     if keyword not in spec:
-        raise QueryError(f"wants {keyword} beside it")
+        raise QueryError(f"requires the keyword {keyword!r} in the same schema")
     return lambda _value: True
 
 
 def _multiple(argument: Any, _spec: Any) -> Check:
     if _number(argument) <= 0:
-        raise QueryError("wants a number above 0")
+        raise QueryError(f"expected a positive number, got {argument}")
 
     def is_valid(value: Any) -> bool:
         return not is_number(value) or value % argument == 0
@@ -123,7 +123,7 @@ def _multiple(argument: Any, _spec: Any) -> Check:
 
 def _count(kind: type[Sized], least: bool, argument: Any, _spec: Any) -> Check:
     if not is_number(argument) or argument != argument // 1 or argument < 0:
-        raise QueryError(f"wants a whole number from 0, not {argument!r:.80}")
+        raise QueryError(f"expected a non-negative integer, got {argument!r:.80}")
     if least:
         return lambda value: not isinstance(value, kind) or len(value) >= argument
     return lambda value: not isinstance(value, kind) or len(value) <= argument
@@ -131,14 +131,14 @@ def _count(kind: type[Sized], least: bool, argument: Any, _spec: Any) -> Check:
 
 def _pattern(argument: Any, _spec: Any) -> Check:
     if not isinstance(argument, str):
-        raise QueryError(f"wants a string, not {kind_of(argument)}")
+        raise QueryError(f"expected a string, got {kind_of(argument)}")
     find = pattern_finder(argument, 0, "$jsonSchema")
     return lambda value: not isinstance(value, str) or find(value) is not None
 
 
 def _schemas(argument: Any) -> list[Check]:
     if not isinstance(argument, (list, tuple)) or not argument:
-        raise QueryError("wants a list of one schema or more")
+        raise QueryError(f"expected a non-empty list of schemas, got {argument!r:.80}")
     return [compile_schema(each) for each in argument]
 
 
@@ -164,7 +164,7 @@ def _not(argument: Any, _spec: Any) -> Check:
 
 def _object(argument: Any) -> Mapping[str, Any]:
     if not isinstance(argument, Mapping):
-        raise QueryError(f"wants an object, not {kind_of(argument)}")
+        raise QueryError(f"expected a dict, got {kind_of(argument)}")
     return argument
 
 
@@ -227,12 +227,12 @@ def _additional_properties(argument: Any, spec: Mapping[str, Any]) -> Check:
 
 def _strings(argument: Any) -> list[str]:
     if not isinstance(argument, (list, tuple)) or not argument:
-        raise QueryError("wants a list of one name or more")
+        raise QueryError(f"expected a non-empty list of field names, got {argument!r:.80}")
     for name in argument:
         if not isinstance(name, str):
-            raise QueryError(f"wants names, not {kind_of(name)}")
+            raise QueryError(f"field names must be strings, got {kind_of(name)}")
     if len(set(argument)) < len(argument):
-        raise QueryError("wants each name once")
+        raise QueryError(f"field names must be unique, got {argument!r:.80}")
     return list(argument)
 
 
@@ -281,7 +281,7 @@ def _additional_items(argument: Any, _spec: Any) -> Check:
 
 def _unique_items(argument: Any, _spec: Any) -> Check:
     if not isinstance(argument, bool):
-        raise QueryError(f"wants true or false, not {kind_of(argument)}")
+        raise QueryError(f"expected a boolean, got {kind_of(argument)}")
 
     def is_valid(value: Any) -> bool:
         if not argument or not isinstance(value, list):

@@ -26,21 +26,23 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
         return _projected(fields, filter) if fields else None
     if isinstance(fields, str) or not isinstance(fields, (list, tuple, set, frozenset)):
         kind = type(fields).__name__
-        raise QueryError(f"fields: wants a list of fields or a projection, not {kind}")
+        raise QueryError(f"fields must be a list of paths or a projection dict, got {kind}")
     paths = []
     for path in fields:
         if not isinstance(path, str):
-            raise QueryError(f"fields: a field is a string, not {type(path).__name__}")
+            raise QueryError(f"fields must contain only strings, got {type(path).__name__}")
         check_path("fields", path.removeprefix("-"))
         if ".$" in path.removesuffix(".$") or (path.startswith("-") and path.endswith(".$")):
-            raise QueryError(f"fields: {path!r}: a $ stands at the end of a path to keep only")
+            raise QueryError(
+                f"fields: '$' is allowed only at the end of an included path, got {path!r}"
+            )
         paths.append(path)
     if any(path.endswith(".$") for path in paths):
         return _projected(dict.fromkeys(paths, 1), filter)
     excluded = [path[1:] for path in paths if path.startswith("-")]
     if excluded:
         if len(excluded) < len(paths):
-            raise QueryError("fields: names either fields to keep or, with '-', to take out")
+            raise QueryError("fields cannot mix included paths and excluded ('-') paths")
         return _projected(dict.fromkeys(excluded, 0), filter)
     return _kept([path.split(".") for path in paths])
 
@@ -59,7 +61,8 @@ def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
     """
     if not _only_selects(fields):
         raise QueryError(
-            "fields: a write returns paths, $slice and $elemMatch; expressions and $ are for find"
+            "in a write, fields accepts only paths, $slice and $elemMatch. Use find() for "
+            "expressions and the positional $"
         )
     project = projection_of(fields, {})
     return lambda document: None if document is None else part_of(document, project)

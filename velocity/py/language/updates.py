@@ -43,13 +43,13 @@ class _Pipeline:
         from velocity.py.language.aggregate.registry import Context, compile_stages, run_stages
 
         if not stages:
-            raise QueryError("update: a pipeline has one stage or more")
+            raise QueryError("an update pipeline must have at least one stage")
         context = Context(Compiler("update"), None, within="an update")
         self._run = run_stages
         try:
             self._stages = compile_stages(context, stages)
         except RecursionError:
-            raise QueryError("update: the pipeline is nested too deep") from None
+            raise QueryError("the update pipeline is nested too deeply") from None
 
     def apply(
         self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
@@ -57,7 +57,7 @@ class _Pipeline:
         [made] = self._run(self._stages, [{**fields, "_id": id}])
         if made.get("_id", id) != id:
             raise QueryError(
-                f"update: a document's id cannot be changed: {id!r} to {made['_id']!r:.80}"
+                f"update: a document's id cannot be changed (from {id!r} to {made['_id']!r:.80})"
             )
         return {name: value for name, value in made.items() if name != "_id"}
 
@@ -68,12 +68,12 @@ def read_update(
     """Parse an update. `filter` selected the documents and resolves `$`. Raises QueryError."""
     if isinstance(update, (list, tuple)):
         if array_filters is not None:
-            raise QueryError("array_filters: an update by a pipeline takes none")
+            raise QueryError("array_filters cannot be used with an update pipeline")
         return _Pipeline(update)
     if not isinstance(update, Mapping):
-        raise QueryError(f"update: wants an object or a pipeline, not {kind_of(update)}")
+        raise QueryError(f"update must be a dict or a pipeline (a list), got {kind_of(update)}")
     if has_operators(update):
         return Update(update, filter, array_filters)
     if array_filters is not None:
-        raise QueryError("array_filters: wants an update with operators")
+        raise QueryError("array_filters requires an update with operators")
     return _Merge(update)

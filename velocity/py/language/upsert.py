@@ -45,8 +45,8 @@ def equalities(filter: Mapping[str, Any]) -> dict[str, Any]:
 def _add(found: dict[str, Any], path: str, value: Any) -> None:
     if path in found and not values_equal(found[path], value):
         raise QueryError(
-            f"upsert: {path!r} is wanted to be {found[path]!r:.80} and {value!r:.80}: which "
-            "of them to insert is not said"
+            f"cannot upsert: the filter has conflicting values for {path!r} "
+            f"({found[path]!r:.80} and {value!r:.80})"
         )
     found[path] = value
 

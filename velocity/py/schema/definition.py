@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
+from velocity._core.suggestions import did_you_mean
 from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.values.equality import copied, values_equal
 
@@ -25,7 +26,20 @@ FIELDS_MAX = 1000
 
 
 class FieldType(str, Enum):
-    """Types of a schema's fields."""
+    """The type of a schema field.
+
+    A type can also be given by name, in any case: `"int"` or `"INT"`.
+
+    Attributes:
+        STRING: A `str`.
+        INT: A 64-bit `int`. A `float` with an integral value is converted. A `bool` is rejected.
+        FLOAT: A `float`. An `int` is converted if a float can represent it exactly.
+        BOOL: A `bool`.
+        TIME: A timezone-aware `datetime`. An RFC 3339 string with a time zone is converted.
+        BYTES: A `bytes` value.
+        ARRAY: A `list` with elements of any type. A `tuple` is converted.
+        OBJECT: A `dict` with values of any type.
+    """
 
     STRING = "string"
     INT = "int"
@@ -51,7 +65,17 @@ _FLAGS = ("required", "indexed", "unique", "fulltext")
 
 @dataclass(frozen=True)
 class Field:
-    """One field of a schema. A `default` of None means none. Unique fields are also indexed."""
+    """The immutable definition of one schema field, as created by `Schema.add_field`.
+
+    Attributes:
+        name: The name of a top-level field.
+        type: The type of the field's values.
+        required: Whether the field must be present and not `None`.
+        default: The value stored if a document lacks the field, or `None` for no default.
+        indexed: Whether an index on the field was requested.
+        unique: Whether the field has a unique index.
+        fulltext: Whether the field is indexed for full-text search.
+    """
 
     name: str
     type: FieldType
@@ -67,32 +91,35 @@ class Field:
         for flag in _FLAGS:
             if not isinstance(getattr(self, flag), bool):
                 kind = type(getattr(self, flag)).__name__
-                raise SchemaError(f"field {self.name!r}: {flag} wants a bool, not {kind}")
+                raise SchemaError(f"field {self.name!r}: {flag} must be a boolean, got {kind}")
         if self.fulltext and self.type not in (FieldType.STRING, FieldType.ARRAY):
             raise SchemaError(
-                f"field {self.name!r}: fulltext wants STRING, or ARRAY of texts, not {self.type}"
+                f"field {self.name!r}: fulltext requires type STRING or ARRAY (of strings), "
+                f"got {self.type}"
             )
         if (self.indexed or self.unique) and self.name.startswith("-"):
-            raise SchemaError(f"field {self.name!r}: an indexed field's name does not begin with -")
+            raise SchemaError(
+                f"field {self.name!r}: the name of an indexed field must not start with '-'"
+            )
         if self.default is not None:
             self._check_default()
 
     def _check_default(self) -> None:
         if self.unique:
             raise SchemaError(
-                f"field {self.name!r}: a unique field can have no default: the second document "
-                "without the field would be refused"
+                f"field {self.name!r}: a unique field cannot have a default, because only one "
+                "document could use it"
             )
         codec = Codec()
         check = SchemaCheck(codec, (False, [(self.name, _NUMBERS[self.type], True)]))
         try:
             stored = codec.decode(check.fit(codec.encode({self.name: plain(self.default)})))
         except SchemaError as error:
-            raise SchemaError(f"default: {error}") from None
+            raise SchemaError(f"invalid default: {error}") from None
         object.__setattr__(self, "default", stored[self.name])
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the field as a dict for Schema.from_dict, omitting default settings."""
+        """Return the field in the form that `Schema.from_dict` accepts, omitting unset options."""
         out: dict[str, Any] = {"type": self.type.name}
         out.update((flag, True) for flag in _FLAGS if getattr(self, flag))
         if self.default is not None:
@@ -101,19 +128,28 @@ class Field:
 
 
 class Schema(SchemaAliases):
-    """Fields by name, in order. With `strict`, documents may have no other fields.
+    """The field types, defaults and indexes of a collection.
 
-    >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
-    ...     "age", FieldType.INT, default=0
-    ... )
-    Schema('users', name STRING required, age INT default 0)
+    Iterating over a schema yields its `Field` objects in order. `schema[name]`, `name in schema`
+    and `len(schema)` also work. A collection stores a copy of its schema, so later changes to
+    this object do not affect it.
+
+    Args:
+        name: A label for the schema.
+        strict: Reject documents with fields that the schema does not define.
+
+    Examples:
+        >>> Schema("users").add_field("name", FieldType.STRING, required=True).add_field(
+        ...     "age", FieldType.INT, default=0
+        ... )
+        Schema('users', name STRING required, age INT default 0)
     """
 
     def __init__(self, name: str = "", strict: bool = False) -> None:
         if not isinstance(name, str):
-            raise SchemaError(f"a schema's name is a str, not {type(name).__name__}")
+            raise SchemaError(f"schema name must be a string, got {type(name).__name__}")
         if not isinstance(strict, bool):
-            raise SchemaError(f"strict wants a bool, not {type(strict).__name__}")
+            raise SchemaError(f"strict must be a boolean, got {type(strict).__name__}")
         self.name = name
         self.strict = strict
         self._fields: dict[str, Field] = {}
@@ -128,17 +164,31 @@ class Schema(SchemaAliases):
         unique: bool = False,
         fulltext: bool = False,
     ) -> Schema:
-        """Add a field and return the schema, so that calls can be chained.
+        """Add a field to the schema.
 
-        A `required` field must be present and not None. `default` is stored when a document is
-        inserted without the field. Raises SchemaError for an invalid definition.
+        Args:
+            name: The name of a top-level field. It must not contain `.` or start with `$`.
+            type: A `FieldType` or its name, such as `"int"`.
+            required: Reject documents in which the field is missing or `None`.
+            default: The value to store if a document is written without the field. `None` means
+                no default.
+            indexed: Create an index on the field.
+            unique: Create a unique index on the field. Cannot be combined with `default`.
+            fulltext: Index the field for full-text search. Requires `STRING` or `ARRAY`.
+
+        Returns:
+            This schema, so that calls can be chained.
+
+        Raises:
+            SchemaError: The definition is invalid, the field already exists, or the schema
+                already has 1,000 fields.
         """
         kind = _field_type(name, type)
         field = Field(name, kind, required, default, indexed, unique, fulltext)
         if name in self._fields:
-            raise SchemaError(f"the schema has a field {name!r} already")
+            raise SchemaError(f"field {name!r} already exists in the schema")
         if len(self._fields) == FIELDS_MAX:
-            raise SchemaError(f"a schema has at most {FIELDS_MAX} fields")
+            raise SchemaError(f"a schema can have at most {FIELDS_MAX} fields")
         self._fields[name] = field
         return self
 
@@ -178,42 +228,59 @@ class Schema(SchemaAliases):
         return f"Schema({', '.join(parts)})"
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the schema as a dict that from_dict accepts."""
+        """Return the schema as a dict that `from_dict` accepts."""
         fields = {field.name: field.to_dict() for field in self}
         return {"name": self.name, "strict": self.strict, "fields": fields}
 
     @classmethod
     def from_dict(cls, d: Mapping[str, Any]) -> Schema:
-        """Build a schema from {"name", "strict", "fields": {name: type or {"type", ...}}}.
+        """Build a schema from a dict.
 
-        Raises SchemaError for an unknown or missing key.
+        Args:
+            d: A dict with the optional keys `name`, `strict` and `fields`. `fields` maps each name
+                to a type, or to a dict of `add_field` arguments that includes `type`:
+                `{"fields": {"age": "int", "email": {"type": "string", "unique": True}}}`.
+
+        Raises:
+            SchemaError: A key is unknown, or a field definition is invalid.
         """
         if isinstance(d, type):
-            raise SchemaError(f"the schema of a class is Schema.from_model({d.__name__})")
+            raise SchemaError(
+                f"schema must be a Schema or a dict, got the class {d.__name__}. Use "
+                f"Schema.from_model({d.__name__})"
+            )
         if not isinstance(d, Mapping):
-            raise SchemaError(f"a schema is made of a dict, not {type(d).__name__}")
-        _check_keys(d, ("name", "strict", "fields"), "a schema")
+            raise SchemaError(f"schema must be a Schema or a dict, got {type(d).__name__}")
+        _check_keys(d, ("name", "strict", "fields"), "schema")
         fields = d.get("fields", {})
         if not isinstance(fields, Mapping):
             kind = type(fields).__name__
-            raise SchemaError(f"fields: wants a dict of names and fields, not {kind}")
+            raise SchemaError(f"schema fields must be a dict of names and definitions, got {kind}")
         schema = cls(d.get("name", ""), d.get("strict", False))
         for name, field in fields.items():
             if not isinstance(field, Mapping):
                 field = {"type": field}
             _check_keys(field, ("type", "default", *_FLAGS), f"field {name!r}")
             if "type" not in field:
-                raise SchemaError(f"field {name!r}: its type is missing")
+                raise SchemaError(f"field {name!r}: missing required key 'type'")
             schema.add_field(name, **field)
         return schema
 
     @classmethod
     def from_model(cls, model: type, name: str | None = None, strict: bool = False) -> Self:
-        """Build a schema from the field types and defaults of a dataclass, pydantic model, msgspec
-        Struct or TypedDict.
+        """Build a schema from the type annotations and defaults of a class.
 
-        A field without a default is required, unless its type allows None. A field's metadata may
-        set indexed, unique, fulltext, required and type.
+        A field without a default is required, unless its type allows `None`. To set `indexed`,
+        `unique`, `fulltext`, `required` or `type`, use the `metadata` of a dataclass field or the
+        `json_schema_extra` of a pydantic field.
+
+        Args:
+            model: A dataclass, pydantic model, msgspec `Struct` or `TypedDict`.
+            name: A label for the schema. Defaults to the name of the class.
+            strict: Reject documents with fields that the class does not define.
+
+        Raises:
+            SchemaError: The class, a field's type or a default factory is not supported.
         """
         from velocity.py.schema.model_fields import model_fields
 
@@ -238,26 +305,32 @@ def schema_of(schema: Schema | Mapping[str, Any]) -> Schema:
 
 def _check_name(name: object) -> None:
     if not isinstance(name, str):
-        raise SchemaError(f"a field's name is a str, not {type(name).__name__}")
+        raise SchemaError(f"field name must be a string, got {type(name).__name__}")
     if not name or "." in name or name.startswith("$"):
         raise SchemaError(
-            f"field {name!r}: a name is not empty, has no dot and does not begin with $"
+            f"field name must be a non-empty string without '.' or a leading '$', got {name!r}"
         )
     try:
         name.encode()
     except UnicodeEncodeError:
-        raise SchemaError(f"field {name!r}: the name is not valid Unicode") from None
+        raise SchemaError(f"field name must be encodable in UTF-8, got {name!r}") from None
 
 
 def _field_type(name: str, given: object) -> FieldType:
     try:
         return FieldType(given)
     except ValueError:
-        known = " ".join(FieldType.__members__)
-        raise SchemaError(f"field {name!r}: unknown type {given!r}; known: {known}") from None
+        known = FieldType.__members__
+        raise SchemaError(
+            f"field {name!r}: unknown type {given!r:.80}: expected one of "
+            f"{', '.join(known)}{did_you_mean(given, known)}"
+        ) from None
 
 
 def _check_keys(d: Mapping[str, Any], known: tuple[str, ...], what: str) -> None:
     for key in d:
         if key not in known:
-            raise SchemaError(f"{what}: unknown setting {key!r}; known: {' '.join(known)}")
+            raise SchemaError(
+                f"{what}: unknown key {key!r:.80}: expected one of "
+                f"{', '.join(known)}{did_you_mean(key, known)}"
+            )

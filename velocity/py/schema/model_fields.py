@@ -47,7 +47,9 @@ def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
     try:
         declared = _declared(model)
     except NameError as error:
-        raise SchemaError(f"{model.__name__}: the types cannot be read: {error}") from None
+        raise SchemaError(
+            f"cannot resolve the type annotations of {model.__name__}: {error}"
+        ) from None
     for field in declared:
         settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
         optional = False
@@ -103,8 +105,7 @@ def _declared(model: Any) -> list[_Declared]:
             for name, each in model.model_fields.items()
         ]
     raise SchemaError(
-        f"from_model wants a dataclass, not {model!r}; a pydantic model, a msgspec Struct or a "
-        "TypedDict will do, too"
+        f"model must be a dataclass, pydantic model, msgspec Struct or TypedDict, got {model!r:.80}"
     )
 
 
@@ -138,8 +139,9 @@ def _default_of(field: _Declared) -> Any:
     if field.factory not in _FACTORIES:
         name = getattr(field.factory, "__qualname__", repr(field.factory))
         raise SchemaError(
-            f"field {field.name!r}: default_factory={name} cannot be kept: a schema's default is "
-            "one value, the same for every document; allowed are list, dict, tuple and the like"
+            f"field {field.name!r}: default_factory={name} is not supported, because a "
+            "schema default is a constant. Use a constant, or a built-in type such as "
+            "list or dict"
         )
     return written(field.factory())
 
@@ -187,6 +189,6 @@ def _one_of(name: str, hint: Any, kinds: set[FieldType]) -> FieldType:
 
 def _unknown(name: str, hint: Any) -> SchemaError:
     return SchemaError(
-        f"field {name!r}: no field type stands for {hint!r}; name one: "
-        "field(metadata={'type': FieldType.OBJECT})"
+        f"field {name!r}: cannot derive a field type from {hint!r}. Specify one, for "
+        f"example with field(metadata={{'type': FieldType.OBJECT}})"
     )

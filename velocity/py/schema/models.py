@@ -44,11 +44,13 @@ def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
     try:
         reader = readers.of_class(model)
     except (NameError, TypeError) as error:
-        raise SchemaError(f"{model.__name__}: the types cannot be read: {error}") from None
+        raise SchemaError(
+            f"cannot resolve the type annotations of {model.__name__}: {error}"
+        ) from None
     if reader is None:
         raise SchemaError(
-            "type: a dataclass, pydantic model, msgspec Struct or TypedDict is wanted, "
-            f"not {model!r}"
+            "type must be a dataclass, pydantic model, msgspec Struct or TypedDict, got "
+            f"{model!r:.80}"
         )
     if all(map(_is_plain_struct, readers.known)):
         import msgspec
@@ -175,7 +177,10 @@ class _Readers:
             for name in renamed.keys() & stored.keys():
                 found.setdefault(name, stored[name])
             if config.tag is not None and stored.get(config.tag_field, config.tag) != config.tag:
-                raise ValueError(f"{config.tag_field}: {config.tag!r} is wanted")
+                raise ValueError(
+                    f"{config.tag_field} must be {config.tag!r}, got "
+                    f"{stored[config.tag_field]!r:.80}"
+                )
             if config.forbid_unknown_fields:
                 unknown = stored.keys() - names.keys() - renamed.keys() - {config.tag_field}
                 if unknown:
@@ -242,7 +247,8 @@ def _closest(candidates: list[tuple[Reader, Any]], stored: Any) -> Any:
     classes = [reader.model.__name__ for reader, _ in closest if isinstance(reader, _Instances)]
     if len(classes) > 1:
         raise ValueError(
-            f"may be {' or '.join(classes)}: a Literal field of different values tells them apart"
+            f"ambiguous value: it matches {' and '.join(classes)}. Add a Literal field "
+            "with a different value to each class"
         )
     return closest[0][1]
 
@@ -254,7 +260,7 @@ def _literal(values: tuple[Any, ...]) -> Reader:
         for known, each in stored:
             if value == known and isinstance(value, bool) == isinstance(known, bool):
                 return each
-        raise ValueError(f"{' or '.join(map(repr, values))} is wanted, not {value!r}")
+        raise ValueError(f"expected {' or '.join(map(repr, values))}, got {value!r:.80}")
 
     return read
 
@@ -272,7 +278,7 @@ def _text_reader(hint: Any) -> Reader:
         try:
             return TEXT_TYPES[hint](_checked(value, str))
         except ArithmeticError:  # raised by Decimal
-            raise ValueError(f"{value!r} is no {hint.__name__}") from None
+            raise ValueError(f"{value!r:.80} is not a valid {hint.__name__}") from None
 
     if hint is Decimal:  # may also be stored as a number, for example by import
         return lambda value: read(value if isinstance(value, str) else repr(value))
@@ -285,7 +291,7 @@ def _listed(value: Any) -> Any:
 
 def _checked(value: Any, kind: Any) -> Any:
     if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
-        raise TypeError(f"{getattr(kind, '__name__', 'a number')} is wanted, not {value!r}")
+        raise TypeError(f"expected {getattr(kind, '__name__', 'a number')}, got {value!r:.80}")
     return value
 
 

@@ -1,4 +1,4 @@
-"""Deterministic time, IDs and random numbers, so that all nodes apply the Raft log identically.
+"""Deterministic time, ids and random numbers, so that all nodes apply the Raft log identically.
 
 They affect only the thread that is applying an entry. Other threads get the real clock and real
 random numbers.
@@ -17,7 +17,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 class _FixedTime(threading.local):
     ns = 0  # since 1970; 0 if the time is not fixed
-    ids = 0  # IDs generated at this time
+    ids = 0  # ids generated at this time
     generator: random.Random | None = None  # seeded with the time, on first use
 
 
@@ -60,7 +60,7 @@ def now() -> datetime:
 
 
 def next_number() -> int | None:
-    """Return an increasing 128-bit number for a new ID, or None if the time is not fixed."""
+    """Return an increasing 128-bit number for a new id, or None if the time is not fixed."""
     if not _fixed.ns:
         return None
     _fixed.ids += 1

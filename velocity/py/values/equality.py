@@ -29,7 +29,9 @@ def copied(value: Any, depth: int = 0) -> Any:
     if type(value) in _IMMUTABLE:
         return value
     if depth > DEPTH_MAX:
-        raise SchemaError(f"a value is nested more than {DEPTH_MAX} deep (is one inside itself?)")
+        raise SchemaError(
+            f"a value is nested more than {DEPTH_MAX} levels deep, or contains itself"
+        )
     if isinstance(value, Mapping):
         return {name: copied(item, depth + 1) for name, item in value.items()}
     if isinstance(value, (list, tuple)):

@@ -1,7 +1,7 @@
-"""Generated document IDs: 26 characters that sort by creation time.
+"""Generated document ids: 26 characters that sort by creation time.
 
-An ID is a ULID: 48 bits of milliseconds and 80 random bits in Crockford's base 32. Within a process
-each ID is greater than the previous one, even if the clock goes back. Thread-safe.
+An id is a ULID: 48 bits of milliseconds and 80 random bits in Crockford's base 32. Within a process
+each id is greater than the previous one, even if the clock goes back. Thread-safe.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from velocity.py.values.clock import next_number
 _DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 _PAIRS = [a + b for a in _DIGITS for b in _DIGITS]  # ten bits at a time
 _RANDOM_BITS = 80
-_STEP_BITS = 32  # IDs within one millisecond differ by a random step, so they cannot be guessed
+_STEP_BITS = 32  # ids within one millisecond differ by a random step, so they cannot be guessed
 
 _lock = native_lock()
 _last = 0
@@ -28,7 +28,7 @@ def encode(number: int) -> str:
 
 
 def new_id() -> str:
-    """Return an ID that is greater than all previous ones of this process."""
+    """Return an id that is greater than all previous ones of this process."""
     global _last
     if (deterministic := next_number()) is not None:
         return encode(deterministic)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from typing import Any
 
+from velocity._core.suggestions import did_you_mean
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import (
@@ -29,14 +30,16 @@ class _Steps:
     def __init__(self, context: Context, step: Any, unit: Any) -> None:
         self._context = context
         if not is_number(step) or step <= 0 or (unit is not None and step != int(step)):
-            context.fail(f"step: wants a number above 0, whole with a unit, not {step!r:.80}")
+            context.fail(
+                f"step must be a positive number (an integer if unit is given), got {step!r:.80}"
+            )
         self._step = step
         self._unit = None if unit is None else checked_unit(context.location, unit)
 
     def check(self, value: Any) -> None:
         if not (is_number(value) if self._unit is None else isinstance(value, datetime)):
-            expected = "numbers, or times and a unit" if self._unit is None else "times"
-            self._context.fail(f"wants {expected}, not {kind_of(value)}")
+            expected = "a number (or a datetime, with unit)" if self._unit is None else "a datetime"
+            self._context.fail(f"expected {expected}, got {kind_of(value)}")
 
     def at(self, start: Any, number: int) -> Any:
         if self._unit is None:
@@ -47,15 +50,14 @@ class _Steps:
 
 @stage("$densify", "{field, partitionByFields?, range: {step, unit?, bounds}}")
 def _densify(context: Context, spec: Any) -> Stage:
-    """Adds a document for each step that has none, with only the field and the partition fields.
-    `bounds` is "full" (the range of all values), "partition" (the range within each partition) or a
-    list of two values.
+    """Fills gaps in a sequence with at most 500,000 documents, which have only `field` and the
+    partition fields. `bounds` is `"full"`, `"partition"` or `[low, high]`.
     """
     spec = context.compiler.parts(spec, ("field", "range"), ("partitionByFields",))
     path = checked_path(f"{context.location}: field", spec["field"])
     names = spec.get("partitionByFields", [])
     if not isinstance(names, (list, tuple)):
-        context.fail(f"partitionByFields: wants a list of paths, not {kind_of(names)}")
+        context.fail(f"partitionByFields must be a list of paths, got {kind_of(names)}")
     by = [checked_path(f"{context.location}: partitionByFields", name) for name in names]
     inner = context.at("range")
     expected = inner.compiler.parts(spec["range"], ("step", "bounds"), ("unit",))
@@ -65,9 +67,12 @@ def _densify(context: Context, spec: Any) -> Stage:
         for bound in bounds:
             steps.check(bound)
         if bounds[0] > bounds[1]:
-            inner.fail("bounds: wants the lower one first")
+            inner.fail(f"bounds must be in ascending order, got {bounds!r:.80}")
     elif bounds not in ("full", "partition"):
-        inner.fail(f"bounds: wants 'full', 'partition' or a list of two, not {bounds!r:.80}")
+        inner.fail(
+            f"bounds must be 'full', 'partition' or a list of two values, got {bounds!r:.80}"
+            + did_you_mean(bounds, ("full", "partition"))
+        )
     return _Densify(inner, path, by, steps, bounds)
 
 
@@ -102,7 +107,7 @@ class _Densify:
             for document, new in self._fill_gaps(part, values):
                 made += new
                 if made > DOCUMENTS_MAX:
-                    self._context.fail(f"makes at most {DOCUMENTS_MAX:,} documents")
+                    self._context.fail(f"cannot generate more than {DOCUMENTS_MAX:,} documents")
                 yield document
 
     def _fill_gaps(

@@ -23,9 +23,7 @@ class EqualityJoin:
         self._name = name
         self._local = local
         self._foreign = foreign
-        self._lookups_left = (
-            database.indexed(name, ".".join(foreign)) // INDEX_LOOKUP_COST
-        )  # remaining
+        self._lookups_left = database.indexed(name, ".".join(foreign)) // INDEX_LOOKUP_COST
         self._found: list[Fields] | None = None
         self._positions: dict[bytes, list[int]] = {}
 

@@ -65,14 +65,12 @@ class GroupAccumulators:
 
 @stage("$group", "{_id: expression, name: accumulator, ...}")
 class Group:
-    """Outputs one document per distinct value of the `_id` expression. None puts all documents in
-    one group.
-    """
+    """One document per distinct `_id`. `None` makes a single group."""
 
     def __init__(self, context: Context, spec: Any) -> None:
-        fields = checked_mapping(context.location, spec, "an object with _id and accumulators")
+        fields = checked_mapping(context.location, spec, "a dict with _id and accumulators")
         if "_id" not in fields:
-            context.fail("_id is missing: the expression to group by; None makes one group")
+            context.fail("_id is required. Set it to the group key, or to None for a single group")
         self.key_spec = fields["_id"]
         self._key = context.at("_id").expression(self.key_spec)
         self._scope = context.scope
@@ -97,9 +95,9 @@ class Group:
 
 @stage("$sortByCount", "expression")
 def _sort_by_count(context: Context, spec: Any) -> Stage:
-    """Outputs {_id, count} for each distinct value of the expression, by descending count."""
+    """`{_id, count}` per distinct value, most frequent first."""
     if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
-        context.fail(f"wants a path that begins with '$', or an operator, not {spec!r:.80}")
+        context.fail(f"expected a '$path' or an operator expression, got {spec!r:.80}")
     group = Group(context, {"_id": spec, "count": {"$sum": 1}})
     return lambda documents: sorted(group(documents), key=lambda each: -each["count"])
 
@@ -107,28 +105,28 @@ def _sort_by_count(context: Context, spec: Any) -> Stage:
 def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
     output = spec.get("output", {"count": {"$sum": 1}})
     inner = context.at("output")
-    return _fields_of(inner, checked_mapping(inner.location, output, "an object of accumulators"))
+    return _fields_of(inner, checked_mapping(inner.location, output, "a dict of accumulators"))
 
 
 @stage("$bucket", "{groupBy, boundaries, default?, output?}")
 def _bucket(context: Context, spec: Any) -> Stage:
-    """Groups by the ranges between boundaries. `_id` is the inclusive lower boundary. Values
-    outside all ranges go to `default`, or raise an error if there is none.
+    """Groups by range. `_id` is the inclusive lower boundary. Values out of range go to `default`,
+    or raise an error without it.
     """
     spec = context.compiler.parts(spec, ("groupBy", "boundaries"), ("default", "output"))
     boundaries = context.at("boundaries").expression(spec["boundaries"])({}, context.scope)
     if not isinstance(boundaries, list) or len(boundaries) < 2:
-        context.fail("boundaries: wants a list of two values or more")
+        context.fail(f"boundaries must be a list of at least two values, got {boundaries!r:.80}")
     keys = [value_key(boundary) for boundary in boundaries]
     if any(low >= high for low, high in zip(keys, keys[1:])):
-        context.fail("boundaries: wants values that ascend")
+        context.fail(f"boundaries must be strictly ascending, got {boundaries!r:.80}")
     if len({type(each) if not is_number(each) else float for each in boundaries}) > 1:
-        context.fail("boundaries: wants values of one type")
+        context.fail(f"boundaries must all have the same type, got {boundaries!r:.80}")
     default: Any = MISSING
     if "default" in spec:
         default = context.at("default").expression(spec["default"])({}, context.scope)
         if keys[0] <= value_key(default) < keys[-1]:
-            context.fail("default: wants a value outside the boundaries")
+            context.fail(f"default must be outside the boundaries, got {default!r:.80}")
     by, fields = context.at("groupBy").expression(spec["groupBy"]), _bucket_output(context, spec)
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
@@ -140,7 +138,7 @@ def _bucket(context: Context, spec: Any) -> Stage:
             at = bisect_right(keys, key) - 1
             id = boundaries[at] if keys[0] <= key < keys[-1] else default
             if id is MISSING:
-                context.fail(f"{value!r:.80} is outside the boundaries, and there is no default")
+                context.fail(f"{value!r:.80} is outside the boundaries, and no default is given")
             states = groups.setdefault(value_key(id), (id, accumulators.begin(id)))[1]
             accumulators.add(states, document)
         for _, (id, states) in sorted(groups.items()):
@@ -151,9 +149,8 @@ def _bucket(context: Context, spec: Any) -> Stage:
 
 @stage("$bucketAuto", "{groupBy, buckets, output?, granularity?}")
 def _bucket_auto(context: Context, spec: Any) -> Stage:
-    """Splits the documents into at most `buckets` groups of similar size; `_id` is {min, max}.
-    `granularity` rounds the bounds to a preferred number series: 1-2-5 R5 R10 R20 R40 R80 E6 E12
-    E24 E48 E96 E192 POWERSOF2.
+    """At most `buckets` groups of similar size, with `{min, max}` as `_id`. `granularity` rounds
+    the bounds: `1-2-5 R5 R10 R20 R40 R80 E6 E12 E24 E48 E96 E192 POWERSOF2`.
     """
     spec = context.compiler.parts(spec, ("groupBy", "buckets"), ("output", "granularity"))
     if spec.get("output") == {}:
@@ -168,7 +165,7 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
         found = [(_or_null(by(each, context.scope)), each) for each in documents]
         if series is not None and not all(is_number(value) and value >= 0 for value, _ in found):
-            inner.fail("wants numbers from 0 to group by")
+            inner.fail("all groupBy values must be non-negative numbers")
         found.sort(key=lambda pair: value_key(pair[0]))
         accumulators = GroupAccumulators(fields, context.scope)
         for low, high, start, end in _split_buckets([value for value, _ in found], count, series):

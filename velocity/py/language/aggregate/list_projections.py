@@ -50,7 +50,7 @@ def _compile_slice(context: Context, argument: Any) -> Callable[[Any], Any]:
     if isinstance(argument, (list, tuple)):
         skip, count = map(int, argument)
         if count < 1:
-            context.fail(f"wants a count from 1, not {count}")
+            context.fail(f"count must be at least 1, got {count}")
     else:
         skip, count = min(int(argument), 0), abs(int(argument))
 
@@ -74,9 +74,9 @@ def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fiel
         return None, pairs
     [path, *more] = positional
     if more:
-        context.fail(f"{more[0]!r}: a projection has one $ at most")
+        context.fail(f"a projection can have only one positional $, got a second in {more[0]!r}")
     if not context.found_by:
-        context.fail(f"{path!r}: $ wants a filter in front that names the list")
+        context.fail(f"the positional $ in {path!r} requires a filter on that list")
     matched, parts = Matched(context.found_by), path.split(".")[:-1]
 
     def cut(document: Fields) -> Fields:
@@ -84,7 +84,10 @@ def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fiel
         if position is None:
             if context.within == FIND and not isinstance(value_at(document, parts), list):
                 return document
-            context.fail(f"{path!r}: the filter says nothing about an element of a list")
+            context.fail(
+                f"cannot resolve the positional $ in {path!r}: the filter did not match a "
+                "list element"
+            )
         return _only(document, parts, position)
 
     return cut, [(name.removesuffix(".$"), spec) for name, spec in pairs]

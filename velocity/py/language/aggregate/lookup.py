@@ -30,10 +30,10 @@ from velocity.py.values.ordering import order_key
 
 @stage("$facet", "{name: pipeline, ...}")
 def _facet(context: Context, spec: Any) -> Stage:
-    """Runs several pipelines on the same input, and outputs one document with a field for each."""
-    fields = checked_mapping(context.location, spec, "an object of names and pipelines")
+    """Runs several pipelines on the same input and outputs one document."""
+    fields = checked_mapping(context.location, spec, "a dict of names and pipelines")
     if not fields:
-        context.fail("wants one pipeline or more")
+        context.fail("at least one pipeline is required")
     pipelines = {
         checked_name(context.location, name): compile_stages(
             context.at(name)._replace(within="$facet"), stages
@@ -51,16 +51,16 @@ def _facet(context: Context, spec: Any) -> Stage:
 def other_collection(context: Context, name: Any, what: str) -> str:
     """Validate and return the name of a collection."""
     if not isinstance(name, str):
-        context.fail(f"{what}: wants a collection's name, not {name!r}")
+        context.fail(f"{what} must be a collection name, got {name!r:.80}")
     database = context.database
     assert database is not None  # this stage is not allowed in updates
     database.check(name)
     return name
 
 
-@stage("$unionWith", "collection, or {coll, pipeline?}")
+@stage("$unionWith", "collection or {coll, pipeline?}")
 def _union(context: Context, spec: Any) -> Stage:
-    """Appends the documents of another collection, optionally passed through a pipeline."""
+    """Appends the documents of another collection."""
     if not isinstance(spec, Mapping):
         spec = {"coll": spec}
     spec = context.compiler.parts(spec, (), ("coll", "pipeline"))
@@ -80,10 +80,8 @@ def _union(context: Context, spec: Any) -> Stage:
 
 @stage("$lookup", "{from, localField, foreignField, as, let?, pipeline?}")
 class Lookup:
-    """Left outer join. Stores in `as` the documents of another collection that have an equal value,
-    or the output of a pipeline. A list matches by its elements; an empty list or a missing value
-    matches null. The pipeline can use the variables of `let`. A collection that does not exist is
-    treated as empty.
+    """Left outer join. A list matches by element. An empty list or a missing value matches `None`.
+    A missing collection counts as empty. With `pipeline`, the join fields are optional.
     """
 
     def __init__(self, context: Context, spec: Any) -> None:
@@ -94,7 +92,7 @@ class Lookup:
             ("let", "pipeline") if joins else ("from", "localField", "foreignField", "let"),
         )
         if ("localField" in fields) is not ("foreignField" in fields):
-            context.fail("wants localField and foreignField, or neither")
+            context.fail("localField and foreignField must be given together")
         assert context.database is not None  # this stage is not allowed in updates
         self._database, self._name = context.database, ""
         if "from" in fields:
@@ -118,7 +116,7 @@ class Lookup:
 
     def _variables(self, context: Context, spec: Any) -> dict[str, Any]:
         inner = context.at("let").compiler
-        names = checked_mapping(inner.location, spec, "an object of names and expressions")
+        names = checked_mapping(inner.location, spec, "a dict of names and expressions")
         return {inner.variable(name): inner.expression(value) for name, value in names.items()}
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
@@ -157,8 +155,8 @@ class Lookup:
     "restrictSearchWithMatch?}",
 )
 class GraphLookup:
-    """Recursive search. Stores in `as` all documents whose connectToField matches `startWith`, then
-    those that match their connectFromField, and so on.
+    """Recursive join: matches `connectToField` against `startWith`, then against the
+    `connectFromField` of each match.
     """
 
     def __init__(self, context: Context, spec: Any) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.language.aggregate.lookup import other_collection
 from velocity.py.language.aggregate.registry import (
     Context,
@@ -25,12 +26,16 @@ from velocity.py.language.expressions.values import (
     checked_mapping,
     checked_path,
     is_nullish,
+    kind_of,
     value_at,
 )
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ids import new_id
 from velocity.py.values.ordering import is_number, order_key
 
 Operation = tuple[Any, ...]  # an item of Backend.apply
+
+_WHEN_NOT_MATCHED = ("insert", "discard", "fail")
 
 
 def id_text(value: Any) -> str:
@@ -63,17 +68,17 @@ def _name_of(context: Context, spec: Any, what: str) -> str:
 
 @stage("$out", "collection")
 def _out(context: Context, spec: Any) -> Stage:
-    """Atomically replaces the contents of a collection, creating it if necessary. The pipeline
-    returns no documents.
-    """
-    name, database = _name_of(context, spec, "collection"), context.database
+    """Replaces the contents of a collection."""
+    name, database = _name_of(context, spec, "the target"), context.database
     assert database is not None
 
     def out(documents: Iterable[Fields]) -> list[Fields]:
         contents: dict[str, Fields] = {}
         for id, fields in map(_split, documents):
             if id in contents:
-                context.fail(f"two documents have the id {id!r}: $unset _id for new ids")
+                context.fail(
+                    f"two documents have the id {id!r}. Remove _id with $unset to generate new ids"
+                )
             contents[id] = fields
         collection = database.existing(name)
         if collection is None:
@@ -111,10 +116,13 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
         "replace": lambda _old, new: new,
         "merge": lambda old, new: {**old, **new},
         "keepExisting": lambda _old, _new: None,
-        "fail": lambda old, _new: inner.fail(f"there is a document {old['_id']!r} already"),
+        "fail": lambda old, _new: inner.fail(f"document {old['_id']!r} already exists"),
     }
     if spec not in tuple(actions):
-        inner.fail(f"wants a pipeline, or one of {' '.join(actions)}, not {spec!r:.80}")
+        inner.fail(
+            f"expected a pipeline or one of {', '.join(actions)}, got "
+            f"{spec!r:.80}{did_you_mean(spec, actions)}"
+        )
     return actions[spec]
 
 
@@ -131,16 +139,15 @@ def _operation(collection: Target, id: str, fields: Fields, old: Document | None
     return kind, collection, id, fields, None, old._stamp
 
 
-@stage("$merge", "collection, or {into, on?, let?, whenMatched?, whenNotMatched?}")
+@stage("$merge", "collection or {into, on?, let?, whenMatched?, whenNotMatched?}")
 class Merge:
-    """Atomically merges the documents into a collection. `on` is the id or the fields that identify
-    the target document. `whenMatched` is "merge", "replace", "keepExisting", "fail" or a pipeline,
-    in which $$new is the incoming document. `whenNotMatched` is "insert", "discard" or "fail". The
-    pipeline returns no documents.
+    """Upserts into a collection, matching by `on` (default `_id`). `whenMatched` is `"merge"`
+    (default), `"replace"`, `"keepExisting"`, `"fail"` or a pipeline, with the incoming document in
+    `$$new`. `whenNotMatched` is `"insert"` (default), `"discard"` or `"fail"`.
     """
 
     def __init__(self, context: Context, spec: Any) -> None:
-        if not isinstance(spec, Mapping) or "into" not in spec:
+        if not isinstance(spec, Mapping) or ("coll" in spec and "into" not in spec):
             spec = {"into": spec}
         names = ("on", "let", "whenMatched", "whenNotMatched")
         fields = context.compiler.parts(spec, ("into",), names)
@@ -149,16 +156,16 @@ class Merge:
         on = fields.get("on", "_id")
         paths = [on] if isinstance(on, str) else on
         if not isinstance(paths, (list, tuple)) or not paths:
-            context.fail(f"on: wants a path or a list of paths, not {on!r:.80}")
+            context.fail(f"on must be a path or a non-empty list of paths, got {on!r:.80}")
         self._on = [(path, checked_path(f"{context.location}: on", path)) for path in paths]
         inner = context.at("let").compiler
-        let = checked_mapping(inner.location, fields.get("let", {}), "an object of expressions")
+        let = checked_mapping(inner.location, fields.get("let", {}), "a dict of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
         self._change = _when_matched(context, fields.get("whenMatched", "merge"), variables)
         self._when_not_matched = fields.get("whenNotMatched", "insert")
-        if self._when_not_matched not in ("insert", "discard", "fail"):
+        if self._when_not_matched not in _WHEN_NOT_MATCHED:
             context.fail(
-                f"whenNotMatched: {self._when_not_matched!r:.80} is none of insert discard fail"
+                unknown_name("whenNotMatched action", self._when_not_matched, _WHEN_NOT_MATCHED)
             )
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
@@ -196,7 +203,7 @@ class Merge:
             id = ids[key]
             if id not in written and id not in stored:
                 if self._when_not_matched == "fail":
-                    self._context.fail(f"whenNotMatched: there is no document for {id!r}")
+                    self._context.fail(f"no document matches {id!r}, and whenNotMatched is 'fail'")
                 if self._when_not_matched == "insert":
                     written[id] = new
                 continue
@@ -214,6 +221,9 @@ class Merge:
             if path == "_id":
                 value = id_text(value)
             if is_nullish(value) or isinstance(value, list):
-                self._context.fail(f"on: {path!r}: wants a value in each document that is no list")
+                self._context.fail(
+                    f"the 'on' field {path!r} must not be missing, None or a list, got "
+                    f"{kind_of(value)}"
+                )
             filter[path] = {"$eq": value}
         return order_key(list(filter.values())), filter

@@ -1,6 +1,6 @@
 """$project and $set, compiled to a tree of paths that is applied to each document.
 
-A path through a list applies to every element that is an object.
+A path through a list applies to every element that is a dict.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from velocity.py.language.expressions.values import (
 from velocity.py.language.operators import has_operators
 from velocity.py.values.ordering import is_number
 
-_MANY_FIELDS = "an object of one or more fields"
+_MANY_FIELDS = "a dict with at least one field"
 
 
 Transform = Callable[[Any], Any]
@@ -52,12 +52,12 @@ class _Node:
         for part in parents:
             node.computes |= definition is not None
             if part in node.kept or part in node.computed or part in node.changed:
-                fail(location, f"{path!r}: named twice, as a whole and in part")
+                fail(location, f"path {path!r} overlaps another path in the projection")
             node = node.children.setdefault(part, _Node())
         node.computes |= definition is not None
         named = (node.kept, node.computed, node.changed, node.children)
         if any(last in names for names in named):
-            fail(location, f"{path!r}: named twice, as a whole and in part")
+            fail(location, f"path {path!r} overlaps another path in the projection")
         if changed is not None:
             node.changed[last] = changed
         elif definition is None:
@@ -157,10 +157,10 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
     location, scope = context.location, context.scope
     pairs = _flattened(location, spec)
     if not pairs:
-        fail(location, f"wants {_MANY_FIELDS}")
+        fail(location, f"expected {_MANY_FIELDS}")
     for path, definition in pairs:
         if definition == {}:
-            fail(location, f"{path!r}: an empty object is no expression")
+            fail(location, f"an empty dict is not a valid projection for {path!r}")
     before, pairs = first_found(context, pairs)
     changes = {path: changed_list(context.at(path), definition) for path, definition in pairs}
     others = [(path, definition) for path, definition in pairs if path != "_id"]
@@ -176,7 +176,7 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
         elif bool(definition) is excludes:
             fail(
                 location,
-                f"{path!r}: fields are either kept or taken out, not both; only _id may be",
+                f"cannot mix included and excluded fields (except _id) at {path!r}",
             )
         else:
             root.add(location, path, None)

@@ -1,6 +1,7 @@
 """The registry of pipeline stages, and the pipeline compiler.
 
-The docstring of a stage's compile function describes the stage in docs/reference/aggregation-operators.md.
+The docstring of a stage's compile function describes the stage in
+docs/reference/aggregation-operators.md.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, fail
+from velocity.py.language.unknown_names import unknown_name
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -110,17 +112,21 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
     from velocity.py.language.aggregate.stages import fuse
 
     if not isinstance(stages, (list, tuple)):
-        context.fail(f"a pipeline is a list of stages, not {type(stages).__name__}")
+        context.fail(f"a pipeline must be a list of stages, got {type(stages).__name__}")
     known = [name for name, each in STAGES.items() if each.in_updates or context.database]
     compiled: list[Stage] = []
     filter = None
     for position, spec in enumerate(stages):
         inner = context.at(f"stage {position}")._replace(found_by=filter)
         if not isinstance(spec, Mapping) or len(spec) != 1:
-            inner.fail(f"wants an object with one stage: {' '.join(known)}")
+            inner.fail(f"a stage must be a dict with exactly one key, got {spec!r:.80}")
         [(name, argument)] = spec.items()
+        if name not in STAGES:
+            inner.fail(unknown_name("stage", name, known))
         if name not in known:
-            inner.fail(f"{name}: unknown stage; known: {' '.join(known)}")
+            inner.fail(
+                f"{name} is not allowed in {context.within}: expected one of {', '.join(known)}"
+            )
         _check_position(inner.at(name), name, position, len(stages))
         made = STAGES[name].compile(inner.at(name), argument)
         filter = argument if name == "$match" else None
@@ -131,13 +137,13 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
 def _check_position(context: Context, name: str, position: int, count: int) -> None:
     if name in ("$out", "$merge"):
         if context.within:
-            context.fail(f"not inside {context.within}")
+            context.fail(f"cannot be used inside {context.within}")
         if position < count - 1:
-            context.fail("wants to be the last stage")
+            context.fail("must be the last stage")
     if name == "$facet" and context.within == name:
-        context.fail("not inside another $facet")
+        context.fail("cannot be used inside another $facet")
     if name == "$documents" and position:
-        context.fail("wants to be the first stage")
+        context.fail("must be the first stage")
 
 
 def run_stages(stages: Iterable[Stage], documents: Iterable[Fields]) -> Iterable[Fields]:

@@ -16,31 +16,32 @@ from velocity.py.language.expressions.values import (
     kind_of,
     with_value,
 )
+from velocity.py.language.unknown_names import unknown_name
 
 
 def _each(change: Callable[[Fields], Fields]) -> Stage:
     return lambda documents: map(change, documents)
 
 
-@stage("$project", "{path: 1, 0 or an expression, ...}", in_updates=True)
+@stage("$project", "{path: 1, 0 or expression, ...}", in_updates=True)
 def _project(context: Context, spec: Any) -> Stage:
-    """Includes, excludes or computes fields. A path through a list applies to each object in it."""
+    """Includes, excludes or computes fields, also in the dicts of a list."""
     return _each(compile_project(context, spec))
 
 
 @stage("$addFields", "{path: expression, ...}", in_updates=True)
 @stage("$set", "{path: expression, ...}", in_updates=True)
 def _set(context: Context, spec: Any) -> Stage:
-    """Sets fields to the values of expressions. $set and $addFields are synonyms."""
+    """Sets fields."""
     return _each(compile_add_fields(context, spec))
 
 
-@stage("$unset", "path, or a list of paths", in_updates=True)
+@stage("$unset", "path or [path, ...]", in_updates=True)
 def _unset(context: Context, spec: Any) -> Stage:
     """Removes fields."""
     paths = [spec] if isinstance(spec, str) else spec
     if not isinstance(paths, (list, tuple)) or not paths:
-        context.fail(f"wants a path or a list of paths, not {kind_of(spec)}")
+        context.fail(f"expected a path or a non-empty list of paths, got {spec!r:.80}")
     for path in paths:
         checked_path(context.location, path)
     return _each(compile_project(context, dict.fromkeys(paths, 0)))
@@ -52,8 +53,7 @@ def _replacing(context: Context, expression: Expression) -> Stage:
     def replace(document: Fields) -> Fields:
         made = expression(document, scope)
         if not isinstance(made, dict):
-            what = "nothing" if made is MISSING else kind_of(made)
-            context.fail(f"wants an object as the new document, not {what}")
+            context.fail(f"the new document must be a dict, got {kind_of(made)}")
         return made
 
     return _each(replace)
@@ -61,21 +61,19 @@ def _replacing(context: Context, expression: Expression) -> Stage:
 
 @stage("$replaceRoot", "{newRoot: expression}", in_updates=True)
 def _replace_root(context: Context, spec: Any) -> Stage:
-    """Replaces the document with the value of an expression."""
+    """Replaces the document."""
     return _replacing(context, context.compiler.named(spec, ("newRoot",))["newRoot"])
 
 
 @stage("$replaceWith", "expression", in_updates=True)
 def _replace_with(context: Context, spec: Any) -> Stage:
-    """Shorthand for $replaceRoot."""
+    """Shorthand for `$replaceRoot`."""
     return _replacing(context, context.expression(spec))
 
 
 @stage("$redact", "expression")
 def _redact(context: Context, spec: Any) -> Stage:
-    """Evaluates the expression for the document and its nested objects: $$KEEP keeps the object,
-    $$PRUNE removes it, and $$DESCEND keeps its fields and evaluates the objects in them.
-    """
+    """Applies `$$KEEP`, `$$PRUNE` or `$$DESCEND` to the document and its nested dicts."""
     names = ("KEEP", "PRUNE", "DESCEND")
     answers = {name: object() for name in names}
     decide = context.compiler.with_variables("ROOT", *names).expression(spec)
@@ -92,7 +90,7 @@ def _redact(context: Context, spec: Any) -> Stage:
         if answer is answers["PRUNE"]:
             return MISSING
         if answer is not answers["DESCEND"]:
-            context.fail("wants $$KEEP, $$PRUNE or $$DESCEND as the value of its expression")
+            context.fail("the expression must evaluate to $$KEEP, $$PRUNE or $$DESCEND")
         inner = {name: redacted(item, scope) for name, item in value.items()}
         return {name: item for name, item in inner.items() if item is not MISSING}
 
@@ -105,29 +103,29 @@ def _redact(context: Context, spec: Any) -> Stage:
     return redact
 
 
-@stage("$unwind", "path, or {path, preserveNullAndEmptyArrays?, includeArrayIndex?}")
+@stage("$unwind", "$path or {path, preserveNullAndEmptyArrays?, includeArrayIndex?}")
 class Unwind:
-    """Outputs one document per element of a list."""
+    """One document per list element."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         names = ("path", "preserveNullAndEmptyArrays", "includeArrayIndex")
         fields = (
             {"path": spec}
             if isinstance(spec, str)
-            else checked_mapping(
-                context.location, spec, f"a path or an object with {' '.join(names)}"
-            )
+            else checked_mapping(context.location, spec, "a path or a dict")
         )
         for name in fields:
             if name not in names:
-                context.fail(f"{name}: unknown; known: {' '.join(names)}")
+                context.fail(unknown_name("option", name, names))
         path = fields.get("path")
         if not isinstance(path, str) or not path.startswith("$"):
-            context.fail(f"path: wants a path that begins with '$', not {path!r}")
+            context.fail(f"path must be a string that starts with '$', got {path!r:.80}")
         self._parts = checked_path(context.location, path[1:])
         self._preserve = fields.get("preserveNullAndEmptyArrays", False)
         if not isinstance(self._preserve, bool):
-            context.fail(f"preserveNullAndEmptyArrays: wants true or false, not {self._preserve!r}")
+            context.fail(
+                f"preserveNullAndEmptyArrays must be a boolean, got {self._preserve!r:.80}"
+            )
         index = fields.get("includeArrayIndex")
         self._index = None
         if index is not None:

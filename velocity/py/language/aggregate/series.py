@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import Any
 
 from velocity.py.language.expressions.values import fail
+from velocity.py.language.unknown_names import unknown_name
 
 _TABULATED = {
     "1-2-5": "10 20 50",
@@ -40,7 +41,7 @@ def _numbers(name: str) -> tuple[int, ...]:
 def check_series(location: str, name: Any) -> None:
     known = (*_TABULATED, *_COMPUTED, _POWERS)
     if name not in known:
-        fail(location, f"{name!r:.80} is no series; known: {' '.join(known)}")
+        fail(location, unknown_name("series", name, known))
 
 
 def rounded(name: str, value: float, up: bool) -> float:

@@ -17,14 +17,13 @@ from velocity.py.language.expressions.values import (
     checked_mapping,
     checked_name,
     is_true,
-    kind_of,
 )
 from velocity.py.values.ordering import INT_MAX, as_integer, is_integer
 
 
-@stage("$match", "a filter")
+@stage("$match", "filter")
 class Match:
-    """Keeps the documents that match a filter."""
+    """Filters documents."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         self.spec = checked_mapping(context.location, spec, "a filter")  # for pushdown
@@ -59,13 +58,13 @@ def _condition(expression: Expression, scope: Scope) -> Callable[[Fields], bool]
 def checked_count(context: Context, count: Any, least: int) -> int:
     count = as_integer(count)
     if not is_integer(count) or not least <= count <= INT_MAX:
-        context.fail(f"wants a whole number from {least}, not {count!r}")
+        context.fail(f"expected a 64-bit integer of at least {least}, got {count!r:.80}")
     return int(count)
 
 
 @stage("$limit", "count")
 class Limit:
-    """Keeps the first `count` documents."""
+    """Keeps the first documents."""
 
     def __init__(self, context: Context, count: Any) -> None:
         self.count = checked_count(context, count, 1)
@@ -76,7 +75,7 @@ class Limit:
 
 @stage("$skip", "count")
 class Skip:
-    """Skips the first `count` documents."""
+    """Skips the first documents."""
 
     def __init__(self, context: Context, count: Any) -> None:
         self.count = checked_count(context, count, 0)
@@ -87,9 +86,7 @@ class Skip:
 
 @stage("$sort", "{path: 1 or -1, ...}")
 class SortStage(Sort):
-    """Sorts the documents. A list sorts by its smallest element, or by its largest if descending.
-    If $limit follows directly, only that many documents are held in memory.
-    """
+    """Sorts documents. A list sorts by its minimum, or by its maximum if descending."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         super().__init__(context.location, spec)
@@ -115,7 +112,7 @@ def fuse(before: list[Stage], made: Stage) -> list[Stage]:
 
 @stage("$count", "name")
 class Count:
-    """Outputs one document with the count in the named field, or none if the input is empty."""
+    """Outputs the number of documents, or nothing for empty input."""
 
     def __init__(self, context: Context, name: Any) -> None:
         self._name = checked_name(context.location, name)
@@ -129,7 +126,7 @@ class Count:
 
 @stage("$sample", "{size}")
 def _sample(context: Context, spec: Any) -> Stage:
-    """Selects `size` documents at random."""
+    """Selects documents at random."""
     size = checked_count(context.at("size"), context.compiler.parts(spec, ("size",))["size"], 1)
 
     def sample(documents: Iterable[Fields]) -> list[Fields]:
@@ -139,15 +136,15 @@ def _sample(context: Context, spec: Any) -> Stage:
     return sample
 
 
-@stage("$documents", "a list of objects")
+@stage("$documents", "[dict, ...]")
 def _documents(context: Context, spec: Any) -> Stage:
-    """Uses the given documents as input instead of the collection."""
+    """Replaces the collection as input. Must be first."""
     source = context.expression(spec)
 
     def given(_documents: Iterable[Fields]) -> list[Fields]:
         made = source({}, context.scope)
         if not isinstance(made, list) or not all(isinstance(each, dict) for each in made):
-            context.fail(f"wants a list of objects, not {kind_of(made)}")
+            context.fail(f"expected a list of dicts, got {made!r:.80}")
         return made
 
     return given

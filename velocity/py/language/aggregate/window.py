@@ -21,6 +21,7 @@ from velocity.py.language.expressions.values import (
     value_key,
     with_value,
 )
+from velocity.py.language.unknown_names import unknown_name
 
 Outputs = list[tuple[list[str], OfPartition]]
 
@@ -65,9 +66,9 @@ def _with_outputs(partitions: _Partitions, outputs: Outputs) -> Stage:
 
 @stage("$setWindowFields", "{partitionBy?, sortBy?, output}")
 def _set_window_fields(context: Context, spec: Any) -> Stage:
-    """Computes fields from a window of documents in the same sorted partition. `output` is {path:
-    {accumulator or window operator: argument, window: {documents: [from, to]}}}; use {range: [from,
-    to], unit} for a window of values. Bounds are numbers, "current" or "unbounded".
+    """Window functions. `output` is `{path: {operator: argument, window?}}`. `window` is
+    `{documents: [from, to]}` or `{range: [from, to], unit?}`. A bound is a number, `"current"` or
+    `"unbounded"`.
     """
     spec = context.compiler.parts(spec, ("output",), ("partitionBy", "sortBy"))
     key = None
@@ -75,7 +76,7 @@ def _set_window_fields(context: Context, spec: Any) -> Stage:
         key = context.at("partitionBy").expression(spec["partitionBy"])
     partitions = _Partitions(context, key, spec.get("sortBy"))
     inner = context.at("output")
-    fields = checked_mapping(inner.location, spec["output"], "an object of paths and operators")
+    fields = checked_mapping(inner.location, spec["output"], "a dict of paths and operators")
     outputs = [
         (checked_path(inner.location, path), _output(inner.at(path), each, partitions.sorted_by))
         for path, each in fields.items()
@@ -90,9 +91,9 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
     if name in WINDOW_FUNCTIONS:
         known = WINDOW_FUNCTIONS[name]
         if not sorted_by and name not in ("$covariancePop", "$covarianceSamp", "$locf"):
-            inner.fail("wants a sortBy")
+            inner.fail("sortBy is required")
         if "window" in spec and not known.windowed:
-            inner.fail("takes no window")
+            inner.fail("this operator does not accept a window")
         made = known.compile(inner, argument)
         if not known.windowed:
             return made  # type: ignore[no-any-return]
@@ -101,7 +102,7 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
             made(partition, start, end) for start, end in bounds(partition.values or partition.keys)
         ]
     if name not in ACCUMULATORS:
-        context.fail(f"{name}: unknown; known: {' '.join([*ACCUMULATORS, *WINDOW_FUNCTIONS])}")
+        context.fail(unknown_name("window operator", name, [*ACCUMULATORS, *WINDOW_FUNCTIONS]))
     bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
     if name in ("$push", "$addToSet", "$first", "$last", "$min", "$max"):
         argument = [argument]  # a list is one value here, not an argument list
@@ -138,19 +139,19 @@ _METHODS = {"linear": "$linearFill", "locf": "$locf"}
 
 @stage("$fill", "{output, sortBy?, partitionBy?, partitionByFields?}")
 def _fill(context: Context, spec: Any) -> Stage:
-    """Fills in null and missing fields. `output` is {path: {value: expression}} or {path: {method:
-    "linear" or "locf"}}, which work like $linearFill and $locf.
+    """Fills `None` and missing fields. `output` maps paths to `{value: expression}` or `{method:
+    "linear" or "locf"}`.
     """
     spec = context.compiler.parts(spec, ("output",), ("sortBy", "partitionBy", "partitionByFields"))
     by = spec.get("partitionBy")
     if "partitionByFields" in spec:
         if by is not None:
-            context.fail("wants either partitionBy or partitionByFields")
+            context.fail("partitionBy and partitionByFields cannot be combined")
         by = [f"${name}" for name in _names(context.at("partitionByFields"), spec)]
     key = None if by is None else context.at("partitionBy").expression(by)
     partitions = _Partitions(context, key, spec.get("sortBy"))
     inner = context.at("output")
-    fields = checked_mapping(inner.location, spec["output"], "an object of paths and values")
+    fields = checked_mapping(inner.location, spec["output"], "a dict of paths and values")
     outputs = [
         (checked_path(inner.location, path), _filling(inner.at(path), path, each, partitions))
         for path, each in fields.items()
@@ -161,19 +162,19 @@ def _fill(context: Context, spec: Any) -> Stage:
 def _names(context: Context, spec: Mapping[str, Any]) -> Sequence[str]:
     names = spec["partitionByFields"]
     if not isinstance(names, (list, tuple)) or not all(isinstance(name, str) for name in names):
-        context.fail(f"wants a list of paths, not {names!r:.80}")
+        context.fail(f"expected a list of paths, got {names!r:.80}")
     return names
 
 
 def _filling(context: Context, path: str, spec: Any, partitions: _Partitions) -> OfPartition:
     spec = context.compiler.parts(spec, (), ("value", "method"))
     if ("value" in spec) is ("method" in spec):
-        context.fail("wants either value or method")
+        context.fail("exactly one of value and method is required")
     if "method" in spec:
         if spec["method"] not in tuple(_METHODS):
-            context.fail(f"method: {spec['method']!r:.80} is none of {' '.join(_METHODS)}")
+            context.fail(unknown_name("method", spec["method"], _METHODS))
         if not partitions.sorted_by and spec["method"] == "linear":
-            context.fail("method: wants a sortBy")
+            context.fail("method 'linear' requires sortBy")
         made: OfPartition = WINDOW_FUNCTIONS[_METHODS[spec["method"]]].compile(context, f"${path}")
         return made
     old, new = context.expression(f"${path}"), context.at("value").expression(spec["value"])

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
+from velocity._core.suggestions import did_you_mean
 from velocity.py.language.aggregate.registry import Context
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import kind_of
@@ -34,22 +35,22 @@ def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
     if not parts:
         return everything
     if ("documents" in parts) is ("range" in parts):
-        context.fail("wants either documents or range")
+        context.fail("exactly one of documents and range is required")
     name = "documents" if "documents" in parts else "range"
     bounds, inner = parts[name], context.at(name)
     if not isinstance(bounds, (list, tuple)) or len(bounds) != 2:
-        inner.fail(f"wants a list of two bounds, not {bounds!r:.80}")
+        inner.fail(f"expected a list of two bounds, got {bounds!r:.80}")
     if list(bounds) != ["unbounded", "unbounded"] and not sorted_by:
-        context.fail("wants a sortBy for these bounds")
+        context.fail("a bounded window requires sortBy")
     low, high = (_checked(inner, bound, name == "documents") for bound in bounds)
     if low is not None and high is not None and low > high:
-        inner.fail(f"the lower bound {low} is above the upper one, {high}")
+        inner.fail(f"the lower bound {low} is greater than the upper bound {high}")
     if name == "documents":
         if "unit" in parts:
-            context.fail("unit: stands beside range only")
+            context.fail("unit can be used only with range")
         return lambda values: _by_count(len(values), low, high)
     if sorted_by != 1:
-        context.fail("range wants a sortBy of one field")
+        context.fail("range requires sortBy with exactly one field")
     unit = None if "unit" not in parts else checked_unit(context.location, parts["unit"])
     return lambda values: _by_value(inner, values, bounds, unit)
 
@@ -60,8 +61,11 @@ def _checked(context: Context, bound: Any, integer: bool) -> Any:
         return None if bound == "unbounded" else 0
     number = as_integer(bound)
     if not (is_integer(number) if integer else is_number(number)):
-        what = "a whole number" if integer else "a number"
-        context.fail(f"wants {what}, 'current' or 'unbounded', not {bound!r:.80}")
+        what = "an integer" if integer else "a number"
+        context.fail(
+            f"a bound must be {what}, 'current' or 'unbounded', got "
+            f"{bound!r:.80}{did_you_mean(bound, _KEYWORDS)}"
+        )
     return number
 
 
@@ -77,10 +81,10 @@ def _by_value(
 ) -> Iterator[tuple[int, int]]:
     for value in values:
         if not (isinstance(value, datetime) if unit else is_number(value)):
-            expected = "times to sort by" if unit else "numbers to sort by, or a unit and times"
-            context.fail(f"wants {expected}, not {kind_of(value)}")
+            expected = "datetimes if unit is given" if unit else "numbers (or datetimes, with unit)"
+            context.fail(f"sortBy values must be {expected}, got {kind_of(value)}")
     if values and values[0] > values[-1]:
-        context.fail("wants a sortBy that ascends")
+        context.fail("sortBy must be ascending")
 
     def moved(value: Any, bound: Any) -> Any:
         if unit is None:
@@ -101,5 +105,9 @@ def _by_value(
 def checked_output(context: Context, spec: Any) -> Mapping[str, Any]:
     """Validate one field of `output`: one operator and an optional window."""
     if not isinstance(spec, Mapping) or len([name for name in spec if name != "window"]) != 1:
-        context.fail("wants an object with one operator, and perhaps a window")
+        names = spec if isinstance(spec, Mapping) else ()
+        hint = max((did_you_mean(name, ["window"]) for name in names), default="")
+        context.fail(
+            f"expected a dict with one operator and an optional window, got {spec!r:.80}{hint}"
+        )
     return spec

@@ -12,6 +12,7 @@ from velocity.py.language.expressions.conversions import EPOCH
 from velocity.py.language.expressions.date_units import UNITS
 from velocity.py.language.expressions.totals import Sum
 from velocity.py.language.expressions.values import MISSING, Fields, is_nullish, kind_of
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ordering import as_integer, is_integer, is_number
 
 
@@ -50,19 +51,19 @@ def _declare(name: str, argument: str, windowed: bool = False) -> Callable[[Any]
 
 def _check_empty(context: Context, argument: Any) -> None:
     if argument != {}:
-        context.fail(f"wants an empty object, not {argument!r:.80}")
+        context.fail(f"expected an empty dict, got {argument!r:.80}")
 
 
 @_declare("$documentNumber", "{}")
 def _document_number(context: Context, argument: Any) -> OfPartition:
-    """The document's position in its partition, starting at 1."""
+    """Position in the partition, from 1."""
     _check_empty(context, argument)
     return lambda partition: range(1, len(partition.documents) + 1)
 
 
 @_declare("$rank", "{}")
 def _rank(context: Context, argument: Any) -> OfPartition:
-    """The document's rank. Ties share a rank and leave a gap after it."""
+    """Rank, with gaps after ties."""
     _check_empty(context, argument)
 
     def rank(partition: Partition) -> list[int]:
@@ -77,7 +78,7 @@ def _rank(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$denseRank", "{}")
 def _dense_rank(context: Context, argument: Any) -> OfPartition:
-    """The document's rank, without gaps after ties."""
+    """Rank, without gaps."""
     _check_empty(context, argument)
 
     def rank(partition: Partition) -> list[int]:
@@ -89,13 +90,13 @@ def _dense_rank(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$shift", "{output, by, default?}")
 def _shift(context: Context, argument: Any) -> OfPartition:
-    """The value of `output` for the document `by` positions later, or `default`."""
+    """`output` of the document `by` positions later."""
     parts = context.compiler.parts(argument, ("output", "by"), ("default",))
     output = context.at("output").expression(parts["output"])
     other = context.at("default").expression(parts.get("default"))
     by = as_integer(parts["by"])
     if not is_integer(by):
-        context.fail(f"by: wants a whole number, not {parts['by']!r:.80}")
+        context.fail(f"by must be an integer, got {parts['by']!r:.80}")
 
     def shift(partition: Partition) -> list[Any]:
         values = [output(each, context.scope) for each in partition.documents]
@@ -109,21 +110,19 @@ def _shift(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$expMovingAvg", "{input, N or alpha}")
 def _moving_average(context: Context, argument: Any) -> OfPartition:
-    """The exponential moving average. The current value has the weight `alpha` (between 0 and 1),
-    or 2 / (N + 1).
-    """
+    """Exponential moving average with weight `alpha`, or 2 / (N + 1)."""
     parts = context.compiler.parts(argument, ("input",), ("N", "alpha"))
     if ("N" in parts) is ("alpha" in parts):
-        context.fail("wants either N or alpha")
+        context.fail("exactly one of N and alpha is required")
     if "N" in parts:
         count = as_integer(parts["N"])
         if not is_integer(count) or count < 1:
-            context.fail(f"N: wants a whole number from 1, not {count!r:.80}")
+            context.fail(f"N must be a positive integer, got {count!r:.80}")
         alpha = 2 / (count + 1)
     else:
         alpha = parts["alpha"]
         if not is_number(alpha) or not 0 < alpha < 1:
-            context.fail(f"alpha: wants a number between 0 and 1, not {alpha!r:.80}")
+            context.fail(f"alpha must be greater than 0 and less than 1, got {alpha!r:.80}")
     source = context.at("input").expression(parts["input"])
 
     def average(partition: Partition) -> list[Any]:
@@ -141,7 +140,7 @@ def _moving_average(context: Context, argument: Any) -> OfPartition:
 
 @_declare("$locf", "expression")
 def _last_observed(context: Context, argument: Any) -> OfPartition:
-    """The value, or the last non-null value if it is null or missing."""
+    """Carries the last value forward over `None` and missing values."""
     source = context.expression(argument)
 
     def fill(partition: Partition) -> list[Any]:
@@ -166,7 +165,7 @@ _MILLISECOND = timedelta(milliseconds=1)
 
 @_declare("$linearFill", "expression")
 def _linear(context: Context, argument: Any) -> OfPartition:
-    """The number, or a linear interpolation of its neighbours if it is null or missing."""
+    """Interpolates `None` and missing values."""
     source = context.expression(argument)
 
     def fill(partition: Partition) -> list[Any]:
@@ -178,11 +177,11 @@ def _linear(context: Context, argument: Any) -> OfPartition:
                 values[at] = None
                 continue
             if not is_number(value):
-                context.fail(f"wants numbers, not {kind_of(value)}")
+                context.fail(f"expected a number, got {kind_of(value)}")
             if before is not None and before < at - 1:
                 width = _distance(sort_values[before], sort_values[at])
                 if not width:
-                    context.fail("wants different values to sort by")
+                    context.fail("cannot interpolate between documents with the same sortBy value")
                 slope = (value - values[before]) / width
                 for gap in range(before + 1, at):
                     offset = _distance(sort_values[before], sort_values[gap])
@@ -196,11 +195,13 @@ def _linear(context: Context, argument: Any) -> OfPartition:
 def _sort_values(context: Context, partition: Partition) -> Sequence[Any]:
     """Return the sort values, which must be all numbers or all datetimes."""
     if len(partition.values) != len(partition.documents):
-        context.fail("wants a sortBy of one field")
+        context.fail("sortBy must have exactly one field")
     kinds = {isinstance(value, datetime) for value in partition.values}
     for value in partition.values:
         if not is_number(value) and not isinstance(value, datetime) or len(kinds) > 1:
-            context.fail(f"wants numbers or times to sort by, not {kind_of(value)}")
+            context.fail(
+                f"sortBy values must be all numbers or all datetimes, got {kind_of(value)}"
+            )
     return partition.values
 
 
@@ -208,7 +209,7 @@ def _unit_size(context: Context, unit: Any) -> int:
     """Return the length in milliseconds of a fixed-length unit."""
     sizes = dict(zip(UNITS[3:], (604_800_000, 86_400_000, 3_600_000, 60_000, 1000, 1)))
     if unit not in tuple(sizes):
-        context.fail(f"unit: {unit!r:.80} is none of {' '.join(sizes)}")
+        context.fail(unknown_name("fixed-length unit", unit, sizes))
     return sizes[unit]
 
 
@@ -223,7 +224,9 @@ def _curve(
     def points(partition: Partition, start: int, end: int) -> list[tuple[float, Any]]:
         sort_values = _sort_values(context, partition)[start:end]
         if sort_values and isinstance(sort_values[0], datetime) is (size is None):
-            context.fail("wants a unit with times to sort by, and none with numbers")
+            context.fail(
+                "unit is required if sortBy values are datetimes, and not allowed otherwise"
+            )
         found = []
         for sort_value, document in zip(sort_values, partition.documents[start:end]):
             value = source(document, context.scope)
@@ -238,9 +241,7 @@ def _curve(
 
 @_declare("$derivative", "{input, unit?}", True)
 def _derivative(context: Context, argument: Any) -> OfWindow:
-    """The rate of change of the input between the first and last document of the window, per unit
-    of the sort field or per `unit` of time.
-    """
+    """Rate of change between the ends of the window."""
     points = _curve(context, argument)
 
     def derivative(partition: Partition, start: int, end: int) -> Any:
@@ -254,7 +255,7 @@ def _derivative(context: Context, argument: Any) -> OfWindow:
 
 @_declare("$integral", "{input, unit?}", True)
 def _integral(context: Context, argument: Any) -> OfWindow:
-    """The area under the curve of the input over the window, by the trapezoidal rule."""
+    """Trapezoidal integral over the window."""
     points = _curve(context, argument)
 
     def integral(partition: Partition, start: int, end: int) -> Any:
@@ -287,8 +288,8 @@ def _covariance(name: str, description: str, correction: int) -> None:
         return covariance
 
     compile.__doc__ = description
-    _declare(name, "number, number", True)(compile)
+    _declare(name, "x, y", True)(compile)
 
 
-_covariance("$covariancePop", "The population covariance of two expressions over the window.", 0)
-_covariance("$covarianceSamp", "The sample covariance.", 1)
+_covariance("$covariancePop", "Population or sample covariance.", 0)
+_covariance("$covarianceSamp", "Population or sample covariance.", 1)

@@ -1,4 +1,4 @@
-"""Accumulators as expressions. They apply to several values, or to the elements of a list."""
+"""Accumulators as expressions. They take several values or one list."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from velocity.py.language.expressions.values import MISSING, Fields, value_key
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
+_DESCRIPTION = "Same as the accumulator."
+
 
 def _accumulate(state: State, values: Any) -> Any:
     for value in values:
@@ -22,7 +24,7 @@ def _accumulate(state: State, values: Any) -> Any:
     return state.result()
 
 
-def _declare(name: str, start: Callable[[], State], description: str) -> None:
+def _declare(name: str, start: Callable[[], State]) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
         arguments = compiler.arguments(argument)
 
@@ -34,56 +36,56 @@ def _declare(name: str, start: Callable[[], State], description: str) -> None:
 
         return accumulate
 
-    compile.__doc__ = description
+    compile.__doc__ = _DESCRIPTION
     form(name, "...")(compile)
 
 
-_declare("$sum", Sum, "The sum of the numeric arguments, or of the numbers in a single list.")
-_declare("$avg", Average, "The mean of the numbers, or null if there are none.")
-_declare("$min", Smallest, "The smallest argument, or element of a single list, ignoring null.")
-_declare("$max", Largest, "The largest value.")
-_declare("$stdDevPop", lambda: Deviation(False), "The population standard deviation.")
-_declare("$stdDevSamp", lambda: Deviation(True), "The sample standard deviation.")
+_declare("$sum", Sum)
+_declare("$avg", Average)
+_declare("$min", Smallest)
+_declare("$max", Largest)
+_declare("$stdDevPop", lambda: Deviation(False))
+_declare("$stdDevSamp", lambda: Deviation(True))
 
 
 @operator("$first")
 def first(location: str, items: Any) -> Any:
-    """The first element of a list, or missing if it is empty."""
+    """The element at that end of a list, or missing if it is empty."""
     return checked_list(location, items)[0] if items != [] else MISSING
 
 
 @operator("$last")
 def last(location: str, items: Any) -> Any:
-    """The last element of a list, or missing if it is empty."""
+    """The element at that end of a list, or missing if it is empty."""
     return checked_list(location, items)[-1] if items != [] else MISSING
 
 
 @operator("$firstN", named=True, nulls=False)
 def first_of(location: str, n: Any, input: Any) -> list[Any]:
-    """The first n elements of a list."""
-    return checked_list(location, input, "a list as input")[: checked_integer(location, n, "n", 1)]
+    """Same as the accumulator."""
+    return checked_list(location, input)[: checked_integer(location, n, "n", 1)]
 
 
 @operator("$lastN", named=True, nulls=False)
 def last_of(location: str, n: Any, input: Any) -> list[Any]:
-    """The last n elements of a list."""
-    return checked_list(location, input, "a list as input")[-checked_integer(location, n, "n", 1) :]
+    """Same as the accumulator."""
+    return checked_list(location, input)[-checked_integer(location, n, "n", 1) :]
 
 
 def _sorted(location: str, n: Any, input: Any, reverse: bool) -> list[Any]:
-    items = [item for item in checked_list(location, input, "a list as input") if item is not None]
+    items = [item for item in checked_list(location, input) if item is not None]
     return sorted(items, key=value_key, reverse=reverse)[: checked_integer(location, n, "n", 1)]
 
 
 @operator("$minN", named=True, nulls=False)
 def least_of(location: str, n: Any, input: Any) -> list[Any]:
-    """The n smallest elements of a list, ignoring null."""
+    """Same as the accumulator."""
     return _sorted(location, n, input, False)
 
 
 @operator("$maxN", named=True, nulls=False)
 def greatest_of(location: str, n: Any, input: Any) -> list[Any]:
-    """The n largest elements of a list, in descending order."""
+    """Same as the accumulator."""
     return _sorted(location, n, input, True)
 
 
@@ -97,7 +99,7 @@ def _declare_percentile(name: str, median: bool) -> None:
 
         return accumulate
 
-    compile.__doc__ = ACCUMULATORS[name].description
+    compile.__doc__ = _DESCRIPTION
     form(name, ACCUMULATORS[name].arguments)(compile)
 
 

@@ -10,6 +10,7 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from velocity._core.suggestions import did_you_mean
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
@@ -28,7 +29,8 @@ from velocity.py.language.expressions.states import (
     TopN,
 )
 from velocity.py.language.expressions.totals import Average, Deviation, Percentiles, Sum
-from velocity.py.language.expressions.values import MISSING, Fields, kind_of
+from velocity.py.language.expressions.values import MISSING, Fields
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ordering import is_number
 
 if TYPE_CHECKING:
@@ -76,7 +78,7 @@ def _of_one(name: str, make: Callable[[], State], description: str) -> None:
     def compile(compiler: Compiler, argument: Any) -> Accumulated:
         if isinstance(argument, (list, tuple)):
             if len(argument) != 1:
-                compiler.fail(f"wants one expression, not {kind_of(argument)}")
+                compiler.fail(f"expected one expression, got a list of {len(argument)}")
             [argument] = argument
         return Accumulated(compiler.expression(argument), lambda _id, _scope: make())
 
@@ -84,29 +86,29 @@ def _of_one(name: str, make: Callable[[], State], description: str) -> None:
     accumulator(name, "value")(compile)
 
 
-_of_one("$sum", Sum, "The sum of the numbers; other values are ignored.")
-_of_one("$avg", Average, "The mean of the numbers, or null if there are none.")
-_of_one("$min", Smallest, "The smallest value in the sort order across all types, or null.")
-_of_one("$max", Largest, "The largest value.")
-_of_one("$first", First, "The first value, or null if it is missing.")
-_of_one("$last", Last, "The last value.")
-_of_one("$push", Push, "A list of all values, except missing ones.")
-_of_one("$addToSet", AddToSet, "A list of the distinct values.")
-_of_one("$stdDevPop", lambda: Deviation(False), "The population standard deviation.")
-_of_one("$stdDevSamp", lambda: Deviation(True), "The sample standard deviation.")
+_of_one("$sum", Sum, "Sum of the numbers. Other values are ignored.")
+_of_one("$avg", Average, "Mean of the numbers, or `None` if there are none.")
+_of_one("$min", Smallest, "Minimum or maximum across types, ignoring `None`.")
+_of_one("$max", Largest, "Minimum or maximum across types, ignoring `None`.")
+_of_one("$first", First, "First or last value. Missing becomes `None`.")
+_of_one("$last", Last, "First or last value. Missing becomes `None`.")
+_of_one("$push", Push, "All values, except missing ones.")
+_of_one("$addToSet", AddToSet, "Distinct values.")
+_of_one("$stdDevPop", lambda: Deviation(False), "Population or sample standard deviation.")
+_of_one("$stdDevSamp", lambda: Deviation(True), "Population or sample standard deviation.")
 
 
 @accumulator("$count", "{}")
 def _count(compiler: Compiler, argument: Any) -> Accumulated:
-    """The number of documents."""
+    """Number of documents."""
     if argument != {}:
-        compiler.fail(f"wants an empty object, not {argument!r}")
+        compiler.fail(f"expected an empty dict, got {argument!r:.80}")
     return Accumulated(lambda _document, _scope: 1, lambda _id, _scope: Sum())
 
 
 @accumulator("$mergeObjects", "value")
 def _merge(compiler: Compiler, argument: Any) -> Accumulated:
-    """Merges objects into one. The last value of a field wins."""
+    """Merges dicts. The last value wins."""
     location = compiler.location
     return Accumulated(compiler.expression(argument), lambda _id, _scope: Merged(location))
 
@@ -120,7 +122,7 @@ def _concatenate(compiler: Compiler, argument: Any) -> Accumulated:
 
 @accumulator("$setUnion", "value")
 def _unite(compiler: Compiler, argument: Any) -> Accumulated:
-    """The distinct elements of all lists."""
+    """Distinct elements of all lists."""
     location = compiler.location
     return Accumulated(
         compiler.expression(argument), lambda _id, _scope: Flatten(location, AddToSet())
@@ -150,8 +152,8 @@ def _several(name: str, description: str, reverse: bool) -> None:
     accumulator(name, "{n, input}")(compile)
 
 
-_several("$firstN", "The first n values; missing ones become null.", False)
-_several("$lastN", "The last n values.", True)
+_several("$firstN", "First or last `n` values. Missing becomes `None`.", False)
+_several("$lastN", "First or last `n` values. Missing becomes `None`.", True)
 
 
 def _extremes(name: str, description: str, descending: bool) -> None:
@@ -169,8 +171,8 @@ def _extremes(name: str, description: str, descending: bool) -> None:
     accumulator(name, "{n, input}")(compile)
 
 
-_extremes("$minN", "The n smallest values, ignoring null and missing.", False)
-_extremes("$maxN", "The n largest values, in descending order.", True)
+_extremes("$minN", "The `n` smallest (ascending) or largest (descending), ignoring `None`.", False)
+_extremes("$maxN", "The `n` smallest (ascending) or largest (descending), ignoring `None`.", True)
 
 
 def _ranked(name: str, description: str, reverse: bool, one: bool) -> None:
@@ -195,10 +197,10 @@ def _ranked(name: str, description: str, reverse: bool, one: bool) -> None:
     accumulator(name, "{sortBy, output}" if one else "{n, sortBy, output}")(compile)
 
 
-_ranked("$top", "The output of the first document in sort order.", False, True)
-_ranked("$bottom", "The output of the last document in sort order.", True, True)
-_ranked("$topN", "The outputs of the first n documents.", False, False)
-_ranked("$bottomN", "The outputs of the last n documents.", True, False)
+_ranked("$top", "`output` of the first or last document.", False, True)
+_ranked("$bottom", "`output` of the first or last document.", True, True)
+_ranked("$topN", "`output` of the first or last `n` documents.", False, False)
+_ranked("$bottomN", "`output` of the first or last `n` documents.", True, False)
 
 METHODS = ("approximate", "discrete", "continuous")
 
@@ -208,16 +210,18 @@ def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
     spec = compiler.parts(argument, ("input", "method") if median else ("input", "p", "method"))
     method = spec["method"]
     if method not in METHODS:
-        compiler.fail(f"method: {method!r:.80} is none of {' '.join(METHODS)}")
+        compiler.fail(unknown_name("method", method, METHODS))
     quantiles_of = compiler.at("p").expression([0.5] if median else spec["p"])
 
     def start(_id: Fields, scope: Scope) -> State:
         quantiles = quantiles_of({}, scope)
         if not isinstance(quantiles, list) or not quantiles:
-            compiler.fail(f"p: wants a list of numbers from 0 to 1, not {quantiles!r:.80}")
+            compiler.fail(
+                f"p must be a non-empty list of numbers from 0 to 1, got {quantiles!r:.80}"
+            )
         for quantile in quantiles:
             if not is_number(quantile) or not 0 <= quantile <= 1:
-                compiler.fail(f"p: wants numbers from 0 to 1, not {quantile!r:.80}")
+                compiler.fail(f"each value of p must be a number from 0 to 1, got {quantile!r:.80}")
         state = Percentiles(quantiles, method == "continuous")
         return Only(state) if median else state
 
@@ -228,23 +232,25 @@ def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
 
 @accumulator("$median", "{input, method}")
 def _median(compiler: Compiler, argument: Any) -> Accumulated:
-    """The median of the numbers. `method` is "approximate" or "discrete" to return one of them, or
-    "continuous" to interpolate.
+    """Median. `method` is `"approximate"` or `"discrete"` (an input value), or `"continuous"`
+    (interpolated).
     """
     return percentiles(compiler, argument, True)
 
 
 @accumulator("$percentile", "{input, p, method}")
 def _percentile(compiler: Compiler, argument: Any) -> Accumulated:
-    """The percentiles of the numbers, for each fraction (0 to 1) in the list `p`."""
+    """One percentile per fraction (0 to 1) in the list `p`."""
     return percentiles(compiler, argument, False)
 
 
 def compile_accumulator(compiler: Compiler, spec: Any) -> Accumulated:
     """Compile an object of the form {accumulator: argument}."""
     if not isinstance(spec, Mapping) or len(spec) != 1:
-        compiler.fail(f"wants an object with one accumulator: {' '.join(ACCUMULATORS)}")
+        compiler.fail(
+            f"expected a dict with exactly one accumulator, such as {{'$sum': 1}}, got {spec!r:.80}"
+        )
     [(name, argument)] = spec.items()
     if name not in ACCUMULATORS:
-        compiler.fail(f"{name}: unknown accumulator; known: {' '.join(ACCUMULATORS)}")
+        compiler.fail(f"{name}: unknown accumulator{did_you_mean(name, ACCUMULATORS)}")
     return ACCUMULATORS[name].compile(compiler.at(name), argument)

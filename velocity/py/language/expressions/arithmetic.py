@@ -1,4 +1,4 @@
-"""Numbers: arithmetic, rounding, powers and bits."""
+"""Arithmetic."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _ALL_DIGITS = Context(prec=500)  # enough digits for any float at any of ROUND_P
 def check_numbers(location: str, *values: Any) -> None:
     for value in values:
         if not is_number(value):
-            fail(location, f"wants numbers, not {kind_of(value)}")
+            fail(location, f"expected a number, got {kind_of(value)}")
 
 
 def widen_on_overflow(result: Any) -> Any:
@@ -36,15 +36,15 @@ def shifted(location: str, moment: datetime, milliseconds: float) -> datetime:
     try:
         return moment + timedelta(milliseconds=milliseconds)
     except (OverflowError, ValueError):
-        fail(location, "the result is no time that can be stored")
+        fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 
 @operator("$add")
 def add(location: str, *values: Any) -> Any:
-    """The sum. If one argument is a datetime, the numbers are added to it as milliseconds."""
+    """Sum. Numbers are added to a datetime as milliseconds."""
     moments = [value for value in values if isinstance(value, datetime)]
     if len(moments) > 1:
-        fail(location, "adds numbers to one time at most")
+        fail(location, f"at most one argument can be a datetime, got {len(moments)}")
     numbers = [value for value in values if not isinstance(value, datetime)]
     check_numbers(location, *numbers)
     total = widen_on_overflow(sum(numbers))
@@ -53,7 +53,7 @@ def add(location: str, *values: Any) -> Any:
 
 @operator("$subtract")
 def subtract(location: str, left: Any, right: Any) -> Any:
-    """The difference: milliseconds for two datetimes, or a datetime minus milliseconds."""
+    """Difference. Datetimes use milliseconds."""
     if isinstance(left, datetime):
         if isinstance(right, datetime):
             return (left - right) // timedelta(milliseconds=1)
@@ -65,7 +65,7 @@ def subtract(location: str, left: Any, right: Any) -> Any:
 
 @operator("$multiply")
 def multiply(location: str, *values: Any) -> Any:
-    """The product."""
+    """Product."""
     check_numbers(location, *values)
     try:
         return widen_on_overflow(math.prod(values))
@@ -75,7 +75,7 @@ def multiply(location: str, *values: Any) -> Any:
 
 @operator("$divide")
 def divide(location: str, left: Any, right: Any) -> Any:
-    """The quotient, as a float."""
+    """Quotient, as a float."""
     check_numbers(location, left, right)
     if right == 0:
         fail(location, "cannot divide by zero")
@@ -84,7 +84,7 @@ def divide(location: str, left: Any, right: Any) -> Any:
 
 @operator("$mod")
 def modulo(location: str, left: Any, right: Any) -> Any:
-    """The remainder, with the sign of the dividend."""
+    """Remainder, with the sign of `left`."""
     check_numbers(location, left, right)
     if right == 0:
         fail(location, "cannot divide by zero")
@@ -95,7 +95,7 @@ def modulo(location: str, left: Any, right: Any) -> Any:
 
 @operator("$abs")
 def absolute(location: str, value: Any) -> Any:
-    """The absolute value."""
+    """Absolute value."""
     check_numbers(location, value)
     return widen_on_overflow(abs(value))
 
@@ -109,13 +109,13 @@ def _round_with(location: str, value: Any, rounding: Callable[[Any], int]) -> An
 
 @operator("$ceil")
 def ceiling(location: str, value: Any) -> Any:
-    """The smallest integer greater than or equal to the number."""
+    """Rounds up or down."""
     return _round_with(location, value, math.ceil)
 
 
 @operator("$floor")
 def floor(location: str, value: Any) -> Any:
-    """The largest integer less than or equal to the number."""
+    """Rounds up or down."""
     return _round_with(location, value, math.floor)
 
 
@@ -123,13 +123,13 @@ def _digits(location: str, value: Any, digits: Any) -> int:
     check_numbers(location, value)
     digits = as_integer(digits)
     if not is_integer(digits) or digits not in ROUND_PLACES:
-        fail(location, f"wants -20 to 100 digits, not {digits!r}")
+        fail(location, f"digits must be an integer from -20 to 100, got {digits!r:.80}")
     return int(digits)
 
 
 @operator("$round")
 def round_number(location: str, value: Any, digits: Any = 0) -> Any:
-    """Rounds to `digits` decimal places, half to even. Negative digits round left of the point."""
+    """Rounds (half to even) or truncates to `digits` decimal places, from -20 to 100."""
     digits = _digits(location, value, digits)
     if isinstance(value, float) and not math.isfinite(value):
         return value
@@ -138,7 +138,7 @@ def round_number(location: str, value: Any, digits: Any = 0) -> Any:
 
 @operator("$trunc")
 def truncate(location: str, value: Any, digits: Any = 0) -> Any:
-    """Truncates to `digits` decimal places, towards zero."""
+    """Rounds (half to even) or truncates to `digits` decimal places, from -20 to 100."""
     digits = _digits(location, value, digits)
     if not math.isfinite(value):
         return value
@@ -149,10 +149,10 @@ def truncate(location: str, value: Any, digits: Any = 0) -> Any:
 
 @operator("$pow")
 def power(location: str, value: Any, exponent: Any) -> Any:
-    """The number raised to the exponent. An int if both are ints and the result fits 64 bits."""
+    """Power. An integer for integers, if it fits 64 bits."""
     check_numbers(location, value, exponent)
     if value == 0 and exponent < 0:
-        fail(location, "0 has no power with an exponent below 0")
+        fail(location, "cannot raise 0 to a negative power")
     if isinstance(value, int) and isinstance(exponent, int) and exponent >= 0:
         if abs(value) < 2 or exponent < 64:
             exact = value**exponent
@@ -168,7 +168,7 @@ def power(location: str, value: Any, exponent: Any) -> Any:
 
 @operator("$exp")
 def exponential(location: str, exponent: Any) -> float:
-    """e raised to the exponent."""
+    """Power of e."""
     check_numbers(location, exponent)
     try:
         return math.exp(exponent)
@@ -179,58 +179,58 @@ def exponential(location: str, exponent: Any) -> float:
 def _positive(location: str, value: Any) -> None:
     check_numbers(location, value)
     if value <= 0:
-        fail(location, f"wants a number above 0, not {value}")
+        fail(location, f"expected a positive number, got {value}")
 
 
 @operator("$sqrt")
 def square_root(location: str, value: Any) -> float:
-    """The square root."""
+    """Square root."""
     check_numbers(location, value)
     if value < 0:
-        fail(location, f"wants a number from 0, not {value}")
+        fail(location, f"expected a non-negative number, got {value}")
     return math.sqrt(value)
 
 
 @operator("$ln")
 def natural_logarithm(location: str, value: Any) -> float:
-    """The natural logarithm."""
+    """Natural or base-10 logarithm."""
     _positive(location, value)
     return math.log(value)
 
 
 @operator("$log10")
 def common_logarithm(location: str, value: Any) -> float:
-    """The base-10 logarithm."""
+    """Natural or base-10 logarithm."""
     _positive(location, value)
     return math.log10(value)
 
 
 @operator("$log")
 def logarithm(location: str, value: Any, base: Any) -> float:
-    """The logarithm to the given base."""
+    """Logarithm."""
     _positive(location, value)
     _positive(location, base)
     if base == 1:
-        fail(location, "wants a base other than 1")
+        fail(location, "base must not be 1")
     return math.log(value) / math.log(base)
 
 
 @operator("$sigmoid")
 def sigmoid(location: str, value: Any) -> float:
-    """The logistic function, 1 / (1 + exp(-value))."""
+    """Logistic function."""
     check_numbers(location, value)
     return 1.0 / (1.0 + float(exponential(location, -value)))
 
 
 @operator("$rand", nulls=False)
 def rand(_location: str, _nothing: Any) -> float:
-    """A random float in [0, 1). The argument is {}."""
+    """Random float in [0, 1)."""
     return random_fraction()
 
 
 @operator("$sampleRate")
 def sample(location: str, rate: Any) -> bool:
-    """True with the given probability, from 0 to 1."""
+    """True with probability `rate`."""
     check_numbers(location, rate)
     return random_fraction() < float(rate)
 
@@ -238,32 +238,32 @@ def sample(location: str, rate: Any) -> bool:
 def _bits(location: str, values: tuple[Any, ...]) -> None:
     for value in values:
         if not is_integer(value):
-            fail(location, f"wants ints, not {kind_of(value)}")
+            fail(location, f"expected an integer, got {kind_of(value)}")
 
 
 @operator("$bitAnd")
 def bit_and(location: str, *values: Any) -> int:
-    """The bitwise AND of integers."""
+    """Bitwise operations on integers."""
     _bits(location, values)
     return reduce(and_, values, -1)
 
 
 @operator("$bitOr")
 def bit_or(location: str, *values: Any) -> int:
-    """The bitwise OR of integers."""
+    """Bitwise operations on integers."""
     _bits(location, values)
     return reduce(or_, values, 0)
 
 
 @operator("$bitXor")
 def bit_xor(location: str, *values: Any) -> int:
-    """The bitwise XOR of integers."""
+    """Bitwise operations on integers."""
     _bits(location, values)
     return reduce(xor, values, 0)
 
 
 @operator("$bitNot")
 def bit_not(location: str, value: Any) -> int:
-    """The bitwise NOT of an integer."""
+    """Bitwise complement."""
     _bits(location, (value,))
     return ~int(value)

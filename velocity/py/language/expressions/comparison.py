@@ -1,4 +1,4 @@
-"""Comparisons. They use the sort order across all types, in which missing precedes null."""
+"""Comparisons. They use the sort order across types, in which missing precedes `None`."""
 
 from __future__ import annotations
 
@@ -20,41 +20,41 @@ def compare(left: Any, right: Any) -> int:
 
 @operator("$cmp", nulls=False)
 def order(_location: str, left: Any, right: Any) -> int:
-    """-1, 0 or 1 if the first value is less than, equal to or greater than the second."""
+    """-1, 0 or 1 for less, equal or greater."""
     return compare(left, right)
 
 
 @operator("$eq", nulls=False)
 def equal(_location: str, left: Any, right: Any) -> bool:
-    """Whether the values are equal."""
+    """Whether the comparison holds."""
     return compare(left, right) == 0
 
 
 @operator("$ne", nulls=False)
 def not_equal(_location: str, left: Any, right: Any) -> bool:
-    """Whether the values differ."""
+    """Whether the comparison holds."""
     return compare(left, right) != 0
 
 
 @operator("$gt", nulls=False)
 def greater(_location: str, left: Any, right: Any) -> bool:
-    """Whether the first value is greater than the second."""
+    """Whether the comparison holds."""
     return compare(left, right) > 0
 
 
 @operator("$gte", nulls=False)
 def not_less(_location: str, left: Any, right: Any) -> bool:
-    """Whether the first value is greater than or equal to the second."""
+    """Whether the comparison holds."""
     return compare(left, right) >= 0
 
 
 @operator("$lt", nulls=False)
 def less(_location: str, left: Any, right: Any) -> bool:
-    """Whether the first value is less than the second."""
+    """Whether the comparison holds."""
     return compare(left, right) < 0
 
 
 @operator("$lte", nulls=False)
 def not_greater(_location: str, left: Any, right: Any) -> bool:
-    """Whether the first value is less than or equal to the second."""
+    """Whether the comparison holds."""
     return compare(left, right) <= 0

@@ -22,6 +22,7 @@ from velocity.py.language.expressions.values import (
     fail,
     value_at,
 )
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
@@ -91,21 +92,21 @@ class Compiler:
                 else (f"{least} or more" if most is None else f"{least} to {most}")
             )
             several = "" if expected == "1" else "s"
-            self.fail(f"wants {expected} argument{several}, not {len(items)}")
+            self.fail(f"expected {expected} argument{several}, got {len(items)}")
         return [self.expression(item) for item in items]
 
     def parts(
         self, argument: Any, required: Sequence[str], optional: Sequence[str] = ()
     ) -> Mapping[str, Any]:
         """Validate the keys of an object argument, and return it uncompiled."""
-        expected = f"an object with {' '.join((*required, *optional))}"
-        spec = checked_mapping(self.location, argument, expected)
+        known = (*required, *optional)
+        spec = checked_mapping(self.location, argument, f"a dict of options ({', '.join(known)})")
         for name in spec:
-            if name not in required and name not in optional:
-                self.fail(f"{name}: wants {expected}")
+            if name not in known:
+                self.fail(unknown_name("option", name, known))
         for name in required:
             if name not in spec:
-                self.fail(f"{name} is missing: wants {expected}")
+                self.fail(f"missing required option {name!r}")
         return spec
 
     def named(
@@ -119,8 +120,8 @@ class Compiler:
         """Validate and return the name of a new variable."""
         if not isinstance(name, str) or not _VARIABLE.fullmatch(name):
             self.fail(
-                f"{name!r}: a variable's name begins with a small letter, and has letters, "
-                "digits and _ only"
+                "a variable name must start with a lowercase letter and contain only "
+                f"letters, digits and underscores, got {name!r:.80}"
             )
         return name
 
@@ -140,16 +141,16 @@ class Compiler:
         if text.startswith("$$"):
             variable, *parts = text[2:].split(".")
             if variable not in _DOCUMENT:
-                return self._variable(text, variable, parts)
+                return self._variable(variable, parts)
             if variable in self.variables:
-                return self._variable(text, variable, parts)
+                return self._variable(variable, parts)
             if not parts:
                 return lambda document, _scope: document
             path = ".".join(parts)
         elif text.startswith("$"):
             path = text[1:]
             if "CURRENT" in self.variables:
-                return self._variable(text, "CURRENT", path.split("."))
+                return self._variable("CURRENT", path.split("."))
         else:
             return lambda _document, _scope: text
         parts = checked_path(self.location, path)
@@ -158,7 +159,7 @@ class Compiler:
             return lambda document, _scope: document.get(name, MISSING)
         return lambda document, _scope: value_at(document, parts)
 
-    def _variable(self, text: str, name: str, parts: list[str]) -> Expression:
+    def _variable(self, name: str, parts: list[str]) -> Expression:
         if parts:
             checked_path(self.location, ".".join(parts))
         if name == "REMOVE" and not parts:
@@ -168,8 +169,7 @@ class Compiler:
             return lambda _document, _scope: now
         if name not in self.variables:
             known = ("ROOT", "CURRENT", "NOW", "REMOVE", *sorted(self.variables - {*_DOCUMENT}))
-            listed = " ".join(f"$${each}" for each in known)
-            self.fail(f"{text!r}: unknown variable; known: {listed}")
+            self.fail(unknown_name("variable", f"$${name}", [f"$${each}" for each in known]))
         if parts:
             return lambda _document, scope: value_at(scope[name], parts)
         return lambda _document, scope: scope[name]
@@ -178,11 +178,10 @@ class Compiler:
         from velocity.py.language.expressions.families import OPERATORS  # deferred: often unused
 
         if len(spec) != 1:
-            self.fail(f"an expression has one operator, not {' '.join(spec)}")
+            self.fail(f"an operator must be the only key in its dict, got {list(spec)!r:.80}")
         [(name, argument)] = spec.items()
         if name not in OPERATORS:
-            known = " ".join(sorted(OPERATORS))
-            self.fail(f"{name}: unknown expression operator; known: {known}")
+            self.fail(unknown_name("expression operator", name, OPERATORS))
         return OPERATORS[name].compile(self.at(name), argument)
 
 

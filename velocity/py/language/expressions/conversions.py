@@ -1,4 +1,6 @@
-"""Type conversions."""
+"""Type conversions. Converting a datetime to a float or a 64-bit integer gives milliseconds
+since 1970.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +17,7 @@ from velocity._core.errors import QueryError
 from velocity.py.language.expressions.date_parse import parse_time
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.values import Fields, fail, is_nullish, kind_of
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number
 
 if TYPE_CHECKING:
@@ -44,7 +47,7 @@ def time_text(value: datetime) -> str:
 
 
 def _fail_conversion(location: str, value: Any, what: str) -> Any:
-    fail(location, f"cannot make {what} of {kind_of(value)}")
+    fail(location, f"cannot convert {kind_of(value)} to {what}")
 
 
 def _milliseconds(value: datetime) -> int:
@@ -54,27 +57,33 @@ def _milliseconds(value: datetime) -> int:
 def _to_integer(location: str, value: Any, bounds: range, what: str) -> int:
     if isinstance(value, str):
         if not _INTEGER.fullmatch(value):
-            fail(location, f"cannot make {what} of {value!r:.80}: wants digits only")
+            fail(
+                location,
+                f"cannot convert {value!r:.80} to {what}: expected only digits and an "
+                "optional sign",
+            )
         number = int(value)
     elif isinstance(value, datetime) and bounds is _INT64:
         number = _milliseconds(value)
     elif isinstance(value, (bool, int, float)):
         if not math.isfinite(value):
-            fail(location, f"cannot make {what} of {value}")
+            fail(location, f"cannot convert {value} to {what}")
         number = int(value)
     else:
         return int(_fail_conversion(location, value, what))
     if number not in bounds:
-        fail(location, f"{number} does not fit {what} of {32 if bounds is _INT32 else 64} bits")
+        fail(
+            location, f"{number} is out of range for a {32 if bounds is _INT32 else 64}-bit integer"
+        )
     return number
 
 
 def _to_float(location: str, value: Any) -> float:
     if isinstance(value, str):
         if not _REAL.fullmatch(value):
-            fail(location, f"cannot make a number of {value!r:.80}")
+            fail(location, f"cannot convert {value!r:.80} to a number")
         if math.isinf(float(value)) and "inf" not in value.lower():
-            fail(location, f"{value!r:.80} does not fit a float")
+            fail(location, f"{value!r:.80} is out of range for a float")
         return float(value)
     if isinstance(value, datetime):
         return float(_milliseconds(value))
@@ -107,17 +116,20 @@ def _to_time(location: str, value: Any) -> datetime:
     if isinstance(value, str):
         return parse_time(location, value)
     if not is_number(value):
-        _fail_conversion(location, value, "a time")
+        _fail_conversion(location, value, "a datetime")
     try:
         return EPOCH + timedelta(milliseconds=int(value))
     except (OverflowError, ValueError):
-        fail(location, f"{value} milliseconds since 1970 are no time that can be stored")
+        fail(
+            location,
+            f"cannot convert {value} milliseconds since 1970 to a datetime in the years 1 to 9999",
+        )
 
 
 def _to_id(location: str, value: Any) -> str:
     """Convert to an ObjectId, which is represented as a string."""
     if not isinstance(value, str) or not _OBJECT_ID.fullmatch(value):
-        fail(location, f"wants a string of 24 hexadecimal digits, not {value!r:.80}")
+        fail(location, f"expected a string of 24 hexadecimal digits, got {value!r:.80}")
     return value.lower()
 
 
@@ -129,7 +141,7 @@ def _to_bytes(location: str, value: Any) -> bytes:
     try:
         return base64.b64decode(value, validate=True)
     except ValueError:
-        fail(location, f"cannot make bytes of {value!r:.80}: wants base64")
+        fail(location, f"cannot convert {value!r:.80} to bytes: invalid base64")
 
 
 _TARGETS: dict[Any, Callable[[str, Any], Any]] = {
@@ -139,8 +151,8 @@ _TARGETS: dict[Any, Callable[[str, Any], Any]] = {
     "objectId": _to_id,
     "bool": _to_bool,
     "date": _to_time,
-    "int": lambda location, value: _to_integer(location, value, _INT32, "an int"),
-    "long": lambda location, value: _to_integer(location, value, _INT64, "an int"),
+    "int": lambda location, value: _to_integer(location, value, _INT32, "an integer"),
+    "long": lambda location, value: _to_integer(location, value, _INT64, "an integer"),
     "decimal": _to_float,
 }
 _TARGETS |= {
@@ -190,25 +202,24 @@ def _formatted(location: str, change: Callable[[str, Any], Any], value: Any, for
         if change is _to_bytes and isinstance(value, str):
             return read(value)
     except ValueError:
-        fail(location, f"{value!r:.80} is not in the format {format}")
+        fail(location, f"cannot convert {value!r:.80} using format {format!r}")
     return change(location, value)
 
 
 def _target(location: str, to: Any) -> Callable[[str, Any], Any]:
     name = to.get("type") if isinstance(to, dict) else to
     if name in _NO_TARGETS:
-        return lambda location, value: _fail_conversion(location, value, f"the type {name}")
+        return lambda location, value: _fail_conversion(location, value, f"type {name!r}")
     if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
-        known = " ".join(name for name in _TARGETS if isinstance(name, str))
-        fail(location, f"to: {name!r:.80} is no type; known: {known}")
+        known = [name for name in _TARGETS if isinstance(name, str)]
+        fail(location, unknown_name("target type", name, known))
     return _TARGETS[name]
 
 
 @form("$convert", "{input, to, format?, onError?, onNull?}")
 def convert(compiler: Compiler, argument: Any) -> Expression:
-    """Converts to a type, given by its MongoDB name or number: double string binData objectId (as a
-    string) bool date int long decimal (as a float). `format` is the string encoding of bytes:
-    base64 (default) base64url hex utf8 uuid.
+    """`to` is a MongoDB type number or name: `double string binData objectId bool date int long
+    decimal`. `format` encodes bytes: `base64` (default), `base64url hex utf8 uuid`.
     """
     parts = compiler.named(argument, ("input", "to"), ("format", "onError", "onNull"))
     source, to, form_of = parts["input"], parts["to"], parts.get("format")
@@ -225,7 +236,7 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
             return None
         change = _target(location, target)
         if not isinstance(format, str) or format not in _FORMATS:
-            fail(location, f"format: {format!r:.80} is none; known: {' '.join(_FORMATS)}")
+            fail(location, unknown_name("format", format, _FORMATS))
         try:
             return _formatted(location, change, value, format)
         except QueryError:
@@ -246,11 +257,11 @@ def _declare(name: str, target: str, description: str) -> None:
     operator(name)(call)
 
 
-_declare("$toBool", "bool", "Converts 0 and false to false, and other values to true.")
-_declare("$toDate", "date", "Converts a string, or milliseconds since 1970, to a datetime.")
-_declare("$toDecimal", "decimal", "Converts to a float; there is no decimal type.")
-_declare("$toDouble", "double", "Converts to a float; a datetime becomes milliseconds since 1970.")
-_declare("$toInt", "int", "Converts to a 32-bit integer, truncating any fraction.")
-_declare("$toLong", "long", "Converts to a 64-bit integer; a datetime becomes milliseconds.")
-_declare("$toObjectId", "objectId", "Validates and lowercases a string of 24 hexadecimal digits.")
-_declare("$toString", "string", "Converts a number, bool, datetime or bytes (base64) to a string.")
+_declare("$toBool", "bool", "False for 0 and `False`, otherwise true.")
+_declare("$toDate", "date", "From a string, or milliseconds since 1970.")
+_declare("$toDecimal", "decimal", "To a float. There is no decimal type.")
+_declare("$toDouble", "double", "To a float. There is no decimal type.")
+_declare("$toInt", "int", "To a 32-bit or 64-bit integer, truncating.")
+_declare("$toLong", "long", "To a 32-bit or 64-bit integer, truncating.")
+_declare("$toObjectId", "objectId", "To a lowercase string of 24 hexadecimal digits.")
+_declare("$toString", "string", "From a number, boolean, datetime or bytes (as base64).")

@@ -1,4 +1,4 @@
-"""Date parsing. It accepts common notations, or an explicit format."""
+"""Date parsing."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def _zone_in(found: Mapping[str, str]) -> tzinfo | None:
         name = f"{name[0]}0{name[1]}"
     zone = offset_of(name) or abbreviated_zone(name)
     if zone is None:
-        raise ValueError(f"{name!r} is no offset")
+        raise ValueError(f"unknown time zone {name!r}")
     return zone
 
 
@@ -98,7 +98,7 @@ def _wall_clock(found: Mapping[str, str]) -> datetime:
     if found.get("G"):
         week, day = int(found.get("V") or 1), int(found.get("u") or 1)
         if not 1 <= week <= 53:
-            raise ValueError(f"there is no week {week}")
+            raise ValueError(f"week must be from 1 to 53, got {week}")
         date = datetime.fromisocalendar(int(found["G"]), 1, day) + timedelta(weeks=week - 1)
     elif found.get("j"):
         date = datetime(int(found["Y"]), 1, 1) + timedelta(days=int(found["j"]) - 1)
@@ -130,29 +130,33 @@ def parse_time(
         pattern = _pattern_of(format)
         if pattern is None:
             known = " ".join(f"%{letter}" for letter in _PARTS)
-            fail(location, f"format: {format!r:.80} has something unknown or twice; known: {known}")
+            fail(
+                location,
+                f"format {format!r:.80} has an unknown or repeated directive. Valid "
+                f"directives are {known}",
+            )
         match = pattern.fullmatch(text)
     if match is None:
         like = "2026-03-05T13:45:30Z" if format is None else format
-        fail(location, f"{text!r:.80} is no time such as {like}")
+        fail(location, f"cannot parse {text!r:.80} as a datetime: expected a format like {like}")
     found = {name: part for name, part in match.groupdict().items() if part is not None}
     try:
         named = _zone_in(found)
         clock = _wall_clock(found)
     except KeyError:
-        fail(location, f"{text!r:.80} lacks a year, a month or a day")
+        fail(
+            location, f"cannot parse {text!r:.80} as a datetime: the year, month or day is missing"
+        )
     except (ValueError, OverflowError) as error:
-        fail(location, f"{text!r:.80} is no time: {error}")
+        fail(location, f"cannot parse {text!r:.80} as a datetime: {error}")
     if named is not None and zone is not timezone.utc:
-        fail(location, f"{text!r:.80} names a time zone, and there is a timezone beside it")
+        fail(location, f"timezone cannot be given, because {text!r:.80} includes a time zone")
     return instant_of(location, clock, named or zone)
 
 
 @form("$dateFromString", "{dateString, format?, timezone?, onError?, onNull?}")
 def date_from_string(compiler: Compiler, argument: Any) -> Expression:
-    """Parses a datetime. `format` is as for $dateToString; without it, common notations are
-    recognized.
-    """
+    """Parses common notations, or `format` (as in `$dateToString`, without `%w` and `%U`)."""
     names = ("format", "timezone", "onError", "onNull")
     parts = compiler.named(argument, ("dateString",), names)
     location = compiler.location
@@ -175,7 +179,7 @@ def date_from_string(compiler: Compiler, argument: Any) -> Expression:
         try:
             for name in ("dateString", "format"):
                 if not isinstance(given.get(name, ""), str):
-                    fail(location, f"{name}: wants a string, not {kind_of(given[name])}")
+                    fail(location, f"{name} must be a string, got {kind_of(given[name])}")
             return parse_time(location, text, zone, given.get("format"))
         except QueryError:
             if "onError" not in parts:

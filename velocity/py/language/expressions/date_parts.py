@@ -1,5 +1,5 @@
-"""Date parts. They are in UTC, or in `timezone`: an offset such as +02:00, or a name such as
-Europe/Oslo.
+"""Date parts. `timezone` is an offset (`+02:00`) or a name (`Europe/Oslo`), and defaults to UTC. A
+single `date` argument can also be `{date, timezone}`.
 """
 
 from __future__ import annotations
@@ -49,29 +49,27 @@ def _part(name: str, description: str, of: Callable[[datetime], int]) -> None:
     form(name, "date")(compile)
 
 
-_part("$year", "The year. Each part also accepts {date, timezone}.", lambda moment: moment.year)
-_part("$month", "The month, 1 to 12.", lambda moment: moment.month)
-_part("$dayOfMonth", "The day of the month.", lambda moment: moment.day)
-_part("$dayOfWeek", "1 for Sunday to 7.", lambda moment: moment.isoweekday() % 7 + 1)
-_part("$dayOfYear", "1 to 366.", lambda moment: moment.timetuple().tm_yday)
-_part("$week", "The week of the year, from 0. Weeks start on Sunday.", week_of)
-_part("$isoWeekYear", "The year of the ISO week.", lambda moment: moment.isocalendar()[0])
-_part("$isoWeek", "The ISO week, 1 to 53.", lambda moment: moment.isocalendar()[1])
-_part("$isoDayOfWeek", "1 for Monday to 7.", lambda moment: moment.isoweekday())
-_part("$hour", "The hour.", lambda moment: moment.hour)
-_part("$minute", "The minute.", lambda moment: moment.minute)
-_part("$second", "The second.", lambda moment: moment.second)
-_part("$millisecond", "The millisecond.", lambda moment: moment.microsecond // 1000)
+_part("$year", "Calendar date, counted from 1.", lambda moment: moment.year)
+_part("$month", "Calendar date, counted from 1.", lambda moment: moment.month)
+_part("$dayOfMonth", "Calendar date, counted from 1.", lambda moment: moment.day)
+_part("$dayOfWeek", "1 (Sunday) to 7.", lambda moment: moment.isoweekday() % 7 + 1)
+_part("$dayOfYear", "Calendar date, counted from 1.", lambda moment: moment.timetuple().tm_yday)
+_part("$week", "From 0. Weeks start on Sunday.", week_of)
+_part("$isoWeekYear", "ISO 8601 week date. Monday is 1.", lambda moment: moment.isocalendar()[0])
+_part("$isoWeek", "ISO 8601 week date. Monday is 1.", lambda moment: moment.isocalendar()[1])
+_part("$isoDayOfWeek", "ISO 8601 week date. Monday is 1.", lambda moment: moment.isoweekday())
+_part("$hour", "Time of day.", lambda moment: moment.hour)
+_part("$minute", "Time of day.", lambda moment: moment.minute)
+_part("$second", "Time of day.", lambda moment: moment.second)
+_part("$millisecond", "Time of day.", lambda moment: moment.microsecond // 1000)
 
 
 @operator("$dateToParts", named=True)
 def date_to_parts(location: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
-    """An object with year, month, day, hour, minute, second and millisecond. With `iso8601`,
-    isoWeekYear, isoWeek and isoDayOfWeek replace the first three.
-    """
+    """Splits a datetime into a dict of parts. `iso8601` selects the ISO week date."""
     moment = moment_in(location, date, zone_of(location, timezone))
     if not isinstance(iso8601, bool):
-        fail(location, f"iso8601: wants true or false, not {iso8601!r:.80}")
+        fail(location, f"iso8601 must be a boolean, got {iso8601!r:.80}")
     day: Fields = {"year": moment.year, "month": moment.month, "day": moment.day}
     if iso8601:
         day = dict(zip(("isoWeekYear", "isoWeek", "isoDayOfWeek"), moment.isocalendar()))
@@ -99,18 +97,20 @@ def date_from_parts(
     isoWeek: Any = 1,
     isoDayOfWeek: Any = 1,
 ) -> datetime:
-    """Builds a datetime from `year` or `isoWeekYear` and optional smaller parts. A value out of
-    range carries into the next larger part.
-    """
+    """Builds a datetime. Requires `year` or `isoWeekYear`. A part out of range carries over."""
     if (year is MISSING) is (isoWeekYear is MISSING):
-        fail(location, "wants either year or isoWeekYear")
+        fail(location, "exactly one of year and isoWeekYear is required")
     parts = (year, month, day) if isoWeekYear is MISSING else (isoWeekYear, isoWeek, isoDayOfWeek)
     numbers = [
-        checked_integer(location, part, "part")
+        checked_integer(location, part, "each date part")
         for part in (*parts, hour, minute, second, millisecond)
     ]
     if any(abs(number) >= _PART_MAX for number in numbers[:-2]):
-        fail(location, f"wants parts between {1 - _PART_MAX} and {_PART_MAX - 1}")
+        fail(
+            location,
+            f"date parts other than second and millisecond must be from {1 - _PART_MAX} "
+            f"to {_PART_MAX - 1}",
+        )
     try:
         if isoWeekYear is MISSING:
             years, months = divmod(numbers[1] - 1, 12)
@@ -121,5 +121,5 @@ def date_from_parts(
         hours, minutes, seconds, milliseconds = numbers[3:]
         start += timedelta(hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds)
     except (ValueError, OverflowError):
-        fail(location, "the result is no time that can be stored")
+        fail(location, "the resulting datetime is outside the years 1 to 9999")
     return instant_of(location, start, zone_of(location, timezone))

@@ -58,8 +58,8 @@ DIRECTIVES: dict[str, Callable[[datetime], str]] = {
 def date_to_string(
     location: str, date: Any, format: Any = ..., timezone: Any = UTC, onNull: Any = None
 ) -> Any:
-    """Formats a datetime. `format` supports MongoDB's %Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V
-    %z %Z and %%; the default is RFC 3339.
+    """`format` accepts `%Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V %z %Z %%`. The default is ISO
+    8601.
     """
     if is_nullish(date):
         return onNull
@@ -69,12 +69,12 @@ def date_to_string(
     if format is ...:
         format = f"{FORMAT}Z" if moment.tzinfo == zone_of(location, UTC) else FORMAT
     if not isinstance(format, str):
-        fail(location, f"format: wants a string, not {kind_of(format)}")
+        fail(location, f"format must be a string, got {kind_of(format)}")
 
     def directive(match: re.Match[str]) -> str:
         if match[1] not in DIRECTIVES:
             known = " ".join(f"%{letter}" for letter in DIRECTIVES)
-            fail(location, f"format: unknown {match[0]!r}; known: {known}")
+            fail(location, f"unknown format directive {match[0]!r}: expected one of {known}")
         return DIRECTIVES[match[1]](moment)
 
     return re.sub(r"%(.?)", directive, format, flags=re.DOTALL)

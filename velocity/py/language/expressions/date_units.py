@@ -1,4 +1,6 @@
-"""Date arithmetic in calendar units."""
+"""Date arithmetic. `unit` is one of `year quarter month week day hour minute second
+millisecond`.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +12,7 @@ from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
 from velocity.py.language.expressions.values import fail, is_nullish
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ordering import as_integer, is_integer
 
 _FIXED_UNITS = {  # fixed-length units
@@ -27,7 +30,7 @@ _REFERENCE = datetime(2000, 1, 1)  # origin of the bins of $dateTrunc
 
 def checked_unit(location: str, unit: Any) -> str:
     if not isinstance(unit, str) or unit not in UNITS:
-        fail(location, f"unit: {unit!r} is none of {' '.join(UNITS)}")
+        fail(location, unknown_name("unit", unit, UNITS))
     return unit
 
 
@@ -37,7 +40,7 @@ def _weekday(location: str, name: Any) -> int:
         for number, known in enumerate(_WEEKDAYS):
             if name.lower() in (known, known[:3]):
                 return number
-    fail(location, f"startOfWeek: {name!r:.80} is none of {' '.join(_WEEKDAYS)}")
+    fail(location, unknown_name("startOfWeek", name, _WEEKDAYS))
 
 
 def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:
@@ -62,7 +65,7 @@ def _start(location: str, unit: str, number: int, weekday: int) -> datetime:
         days = number if unit == "day" else number * 7 + 1 + weekday
         return datetime.combine(Date.fromordinal(days), datetime.min.time())
     except (ValueError, OverflowError):
-        fail(location, "the result is no time that can be stored")
+        fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 
 @operator("$dateTrunc", named=True, nulls=False)
@@ -74,9 +77,7 @@ def date_trunc(
     timezone: Any = UTC,
     startOfWeek: Any = "sunday",
 ) -> Any:
-    """Truncates a datetime to a unit: year quarter month week day hour minute second millisecond.
-    `binSize` groups several units, counted from the year 2000.
-    """
+    """Rounds down to `binSize` units, counted from the year 2000."""
     if _gives_null(unit, startOfWeek, date, binSize, timezone):
         return None
     unit, size = checked_unit(location, unit), checked_integer(location, binSize, "binSize", 1)
@@ -87,7 +88,7 @@ def date_trunc(
         try:
             return _utc(clock) - ((clock - reference) % (_FIXED_UNITS[unit] * size))
         except OverflowError:
-            fail(location, f"binSize: {size} is too large")
+            fail(location, f"binSize {size} is too large")
     weekday = _weekday(location, startOfWeek) if unit == "week" else 0
     first = _REFERENCE
     if unit == "week":
@@ -125,7 +126,7 @@ def date_diff(
     timezone: Any = UTC,
     startOfWeek: Any = "sunday",
 ) -> int | None:
-    """The number of unit boundaries between two datetimes; negative if `endDate` is earlier."""
+    """Number of unit boundaries crossed, negative if `endDate` is earlier."""
     if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
         return None
     unit, zone = checked_unit(location, unit), zone_of(location, timezone)
@@ -149,7 +150,7 @@ def shifted(location: str, moment: datetime, unit: str, amount: int, zone: tzinf
         day = min(clock.day, last.day)
         return instant_of(location, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
     except (OverflowError, ValueError):
-        fail(location, "the result is no time that can be stored")
+        fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 
 def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> datetime:
@@ -159,7 +160,7 @@ def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sig
         as_integer(amount),
     )
     if not is_integer(amount):
-        fail(location, f"amount: wants a whole number, not {amount!r:.80}")
+        fail(location, f"amount must be an integer, got {amount!r:.80}")
     moment_in(location, date, zone)
     return shifted(location, date, unit, sign * amount, zone)
 
@@ -168,7 +169,7 @@ def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sig
 def date_add(
     location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
 ) -> datetime:
-    """Adds `amount` units. A day beyond the end of the month becomes its last day."""
+    """Shifts a datetime. The day is clamped to the end of the month."""
     return _moved(location, startDate, unit, amount, timezone, 1)
 
 
@@ -176,5 +177,5 @@ def date_add(
 def date_subtract(
     location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
 ) -> datetime:
-    """Subtracts `amount` units."""
+    """Shifts a datetime. The day is clamped to the end of the month."""
     return _moved(location, startDate, unit, amount, timezone, -1)

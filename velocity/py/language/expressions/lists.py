@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 RANGE_MAX = 10_000_000  # maximum length of the result of $range
 
 
-def checked_list(location: str, value: Any, what: str = "a list") -> list[Any]:
+def checked_list(location: str, value: Any, what: str = "input") -> list[Any]:
     if not isinstance(value, list):
-        fail(location, f"wants {what}, not {kind_of(value)}")
+        fail(location, f"{what} must be a list, got {kind_of(value)}")
     return value
 
 
@@ -33,39 +33,39 @@ def checked_integer(location: str, value: Any, what: str, least: int | None = No
     """Validate and return an integer. A float with an integral value is accepted."""
     number = as_integer(value)
     if not is_integer(number) or (least is not None and number < least):
-        minimum = "" if least is None else f" from {least}"
-        fail(location, f"wants a whole number{minimum} as {what}, not {value!r:.80}")
+        minimum = "" if least is None else f" of at least {least}"
+        fail(location, f"{what} must be an integer{minimum}, got {value!r:.80}")
     return int(number)
 
 
 @operator("$isArray", nulls=False)
 def is_array(_location: str, value: Any) -> bool:
-    """Whether the value is a list."""
+    """True for lists."""
     return isinstance(value, list)
 
 
 @operator("$size", nulls=False)
 def size(location: str, value: Any) -> int:
-    """The length of the list."""
+    """Length."""
     return len(checked_list(location, value))
 
 
 @operator("$in", nulls=False)
 def is_in(location: str, value: Any, items: Any) -> bool:
-    """Whether the value is in the list."""
+    """Whether `items` contains `value`."""
     key = value_key(value)
     return any(
-        value_key(item) == key for item in checked_list(location, items, "a list to look in")
+        value_key(item) == key for item in checked_list(location, items, "the second argument")
     )
 
 
 @operator("$arrayElemAt")
 def element_at(location: str, items: Any, position: Any) -> Any:
-    """The element at a position, or missing. Negative positions count from the end."""
+    """The element, or missing. Negative positions count from the end."""
     checked_list(location, items)
     position = as_integer(position)
     if not is_integer(position):
-        fail(location, f"wants a whole number as position, not {kind_of(position)}")
+        fail(location, f"position must be an integer, got {kind_of(position)}")
     return items[position] if -len(items) <= position < len(items) else MISSING
 
 
@@ -77,9 +77,7 @@ def concatenate(location: str, *values: Any) -> Any:
 
 @operator("$slice")
 def cut(location: str, items: Any, position: Any, count: Any = MISSING) -> Any:
-    """The first n elements, or the last if n is negative. With three arguments, `count` elements
-    starting at `position`.
-    """
+    """`count` elements from `position`. `[items, n]` is the first `n`, or the last if negative."""
     checked_list(location, items)
     position = checked_integer(location, position, "position or count")
     if count is MISSING:
@@ -91,13 +89,13 @@ def cut(location: str, items: Any, position: Any, count: Any = MISSING) -> Any:
 
 @operator("$reverseArray")
 def reverse(location: str, items: Any) -> Any:
-    """The list in reverse order."""
+    """Reverses a list."""
     return checked_list(location, items)[::-1]
 
 
 @operator("$indexOfArray", nulls=False)
 def index_of(location: str, items: Any, value: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The first index of the value in [`start`, `end`), or -1. Null if the list is null."""
+    """First index of `value`, or -1."""
     if is_nullish(items):
         return None
     checked_list(location, items)
@@ -112,36 +110,38 @@ def index_of(location: str, items: Any, value: Any, start: Any = 0, end: Any = M
 
 @operator("$range", nulls=False)
 def numbers(location: str, start: Any, end: Any, step: Any = 1) -> list[int]:
-    """The integers from `start` up to but excluding `end`."""
+    """Like Python's `range`. At most 10,000,000 elements."""
     start, end = checked_integer(location, start, "start"), checked_integer(location, end, "end")
     step = checked_integer(location, step, "step")
     if not step:
-        fail(location, "wants a step other than 0")
+        fail(location, "step must not be 0")
     made = range(start, end, step)
     if len(made) > RANGE_MAX:
-        fail(location, f"makes at most {RANGE_MAX:,} elements, not {len(made):,}")
+        fail(location, f"the range must have at most {RANGE_MAX:,} elements, got {len(made):,}")
     return list(made)
 
 
 @operator("$zip", nulls=False, named=True)
 def zipped(location: str, inputs: Any, useLongestLength: Any = False, defaults: Any = None) -> Any:
-    """Transposes lists. The result is as long as the shortest input; with `useLongestLength`,
-    shorter inputs are padded with `defaults`.
+    """Transposes lists, stopping at the shortest. `useLongestLength` pads with `defaults`
+    instead.
     """
-    checked_list(location, inputs, "a list of lists as inputs")
+    checked_list(location, inputs, "inputs")
     if not isinstance(useLongestLength, bool):
-        fail(location, f"useLongestLength: wants true or false, not {useLongestLength!r:.80}")
+        fail(location, f"useLongestLength must be a boolean, got {useLongestLength!r:.80}")
     if defaults == []:
         defaults = None
     if defaults is not None and not useLongestLength:
-        fail(location, "defaults: wants useLongestLength beside it")
-    if defaults is not None and len(checked_list(location, defaults)) != len(inputs):
-        fail(location, f"defaults: wants one for each of {len(inputs)} inputs, not {len(defaults)}")
+        fail(location, "defaults requires useLongestLength to be True")
+    if defaults is not None and len(checked_list(location, defaults, "defaults")) != len(inputs):
+        fail(
+            location, f"defaults must have one value per input ({len(inputs)}), got {len(defaults)}"
+        )
     if not inputs:
-        fail(location, "inputs: wants one list or more")
+        fail(location, "inputs must not be empty")
     if any(is_nullish(each) for each in inputs):
         return None
-    sizes = [len(checked_list(location, each, "lists as inputs")) for each in inputs]
+    sizes = [len(checked_list(location, each, "each input")) for each in inputs]
     count = max(sizes) if useLongestLength else min(sizes)
     fill = defaults or [None] * len(inputs)
     return [
@@ -152,7 +152,7 @@ def zipped(location: str, inputs: Any, useLongestLength: Any = False, defaults: 
 
 @form("$sortArray", "{input, sortBy}")
 def sort_array(compiler: Compiler, argument: Any) -> Expression:
-    """Sorts a list. `sortBy` is 1 or -1 to sort by element, or {path: 1 or -1, ...}."""
+    """`sortBy` is 1, -1 or `{path: 1 or -1, ...}`."""
     spec = compiler.parts(argument, ("input", "sortBy"))
     source = compiler.at("input").expression(spec["input"])
     by, location = as_integer(spec["sortBy"]), compiler.location
@@ -162,7 +162,7 @@ def sort_array(compiler: Compiler, argument: Any) -> Expression:
         key = Sort(f"{location}: sortBy", by).key
     else:
         if not is_integer(by) or by not in (1, -1):
-            compiler.fail(f"sortBy: wants 1, -1 or an object of paths with 1 or -1, not {by!r:.80}")
+            compiler.fail(f"sortBy must be 1, -1 or a dict of paths with 1 or -1, got {by!r:.80}")
         descending = by < 0
 
     def sort(document: Fields, scope: Scope) -> Any:

@@ -1,4 +1,4 @@
-"""Logic. False, null, a missing value and 0 are false; everything else is true."""
+"""Logic. `False`, `None`, 0 and missing values are false. Everything else is true."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @operator("$not", nulls=False)
 def negation(_location: str, value: Any) -> bool:
-    """Whether the value is false."""
+    """Negation."""
     return not is_true(value)
 
 
@@ -36,22 +36,22 @@ def _short_circuit(stop_at: bool) -> Compile:
 
 @form("$and", "...")
 def conjunction(compiler: Compiler, argument: Any) -> Expression:
-    """Whether all arguments are true. Short-circuits."""
+    """Short-circuit evaluation."""
     return _short_circuit(False)(compiler, argument)
 
 
 @form("$or", "...")
 def disjunction(compiler: Compiler, argument: Any) -> Expression:
-    """Whether any argument is true. Short-circuits."""
+    """Short-circuit evaluation."""
     return _short_circuit(True)(compiler, argument)
 
 
 @form("$cond", "if, then, else")
 def condition(compiler: Compiler, argument: Any) -> Expression:
-    """`then` if `if` is true, otherwise `else`. Also accepts {if, then, else}."""
+    """Conditional. Also accepts `{if, then, else}`."""
     if isinstance(argument, (list, tuple)):
         if len(argument) != 3:
-            compiler.fail(f"wants 3 arguments (if, then, else), not {len(argument)}")
+            compiler.fail(f"expected 3 arguments (if, then, else), got {len(argument)}")
         argument = dict(zip(("if", "then", "else"), argument))
     parts = compiler.named(argument, ("if", "then", "else"))
     holds, then, otherwise = parts["if"], parts["then"], parts["else"]
@@ -62,13 +62,11 @@ def condition(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$switch", "{branches, default?}")
 def switch(compiler: Compiler, argument: Any) -> Expression:
-    """The `then` of the first {case, then} branch whose case is true. If there is none, `default`,
-    or an error without a default.
-    """
+    """The first true `{case, then}` branch, else `default`, else an error."""
     spec = compiler.parts(argument, ("branches",), ("default",))
     branches = spec["branches"]
     if not isinstance(branches, (list, tuple)) or not branches:
-        compiler.fail("branches wants a list of one or more")
+        compiler.fail(f"branches must be a non-empty list, got {branches!r:.80}")
     inner = compiler.at("branches")
     compiled = [inner.named(item, ("case", "then")) for item in branches]
     default = compiler.expression(spec["default"]) if "default" in spec else None
@@ -79,7 +77,7 @@ def switch(compiler: Compiler, argument: Any) -> Expression:
             if is_true(branch["case"](document, scope)):
                 return branch["then"](document, scope)
         if default is None:
-            fail(location, "no branch's case was true, and there is no default")
+            fail(location, "no branch matched, and no default is given")
         return default(document, scope)
 
     return choose
@@ -87,9 +85,9 @@ def switch(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$ifNull", "...")
 def if_null(compiler: Compiler, argument: Any) -> Expression:
-    """The first argument that is neither null nor missing, otherwise the last."""
+    """The first argument that is not `None` or missing, else the last."""
     if not isinstance(argument, (list, tuple)) or len(argument) < 2:
-        compiler.fail("wants a list of two or more arguments")
+        compiler.fail(f"expected a list of at least two arguments, got {argument!r:.80}")
     arguments = compiler.arguments(argument)
 
     def first_present(document: Fields, scope: Scope) -> Any:

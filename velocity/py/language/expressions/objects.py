@@ -1,4 +1,4 @@
-"""Objects and types."""
+"""Dicts and types. The field operators accept names that contain `.` or `$`."""
 
 from __future__ import annotations
 
@@ -31,51 +31,49 @@ def type_of(value: Any) -> str:
 
 @operator("$type", nulls=False)
 def type_name(_location: str, value: Any) -> str:
-    """The type name: double string object array binData bool date null int long regex missing."""
+    """One of `double string object array binData bool date null int long regex missing`."""
     return type_of(value)
 
 
 @operator("$isNumber", nulls=False)
 def is_a_number(_location: str, value: Any) -> bool:
-    """Whether the value is an int or a float."""
+    """True for integers and floats."""
     return is_number(value)
 
 
 @form("$literal", "value")
 def literal(compiler: Compiler, argument: Any) -> Expression:
-    """The value itself, not evaluated as an expression."""
+    """The value, unevaluated."""
     return compiler.constant(argument)
 
 
 @operator("$mergeObjects", nulls=False)
 def merge_objects(location: str, *values: Any) -> Any:
-    """Merges objects, or one list of objects. The last value of a field wins. Null and missing
-    values are ignored.
-    """
+    """Merges dicts, or one list of dicts, ignoring `None`. The last value wins."""
     if len(values) == 1 and isinstance(values[0], list):
         values = tuple(values[0])
     merged: dict[str, Any] = {}
     for value in values:
         if not is_nullish(value):
             if not isinstance(value, dict):
-                fail(location, f"wants objects, not {kind_of(value)}")
+                fail(location, f"expected a dict, got {kind_of(value)}")
             merged.update(value)
     return merged
 
 
 @operator("$objectToArray")
 def object_to_array(location: str, value: Any) -> list[Any]:
-    """Converts an object to a list of {k, v}."""
+    """Dict to list of `{k, v}`."""
     if not isinstance(value, dict):
-        fail(location, f"wants an object, not {kind_of(value)}")
+        fail(location, f"expected a dict, got {kind_of(value)}")
     return [{"k": name, "v": item} for name, item in value.items()]
 
 
 @operator("$arrayToObject")
 def array_to_object(location: str, value: Any) -> dict[str, Any]:
-    """Converts a list of {k, v} or of [name, value] to an object."""
+    """List of `{k, v}` or `[name, value]` to dict."""
     if not isinstance(value, list):
-        fail(location, f"wants a list, not {kind_of(value)}")
+        fail(location, f"expected a list, got {kind_of(value)}")
     made: dict[str, Any] = {}
     of_pairs = bool(value) and isinstance(value[0], list)
     for item in value:
@@ -86,10 +84,12 @@ def array_to_object(location: str, value: Any) -> dict[str, Any]:
         else:
             fail(
                 location,
-                "wants a list of {k, v}, or a list of [name, value], and no other elements",
+                f"elements must be all {{k, v}} dicts or all [name, value] pairs, got {item!r:.80}",
             )
         if not isinstance(name, str) or "\0" in name:
-            fail(location, f"{name!r:.80}: a field's name is a string without a null character")
+            fail(
+                location, f"a field name must be a string without NUL characters, got {name!r:.80}"
+            )
         made[name] = inner
     return made
 
@@ -98,24 +98,25 @@ def _field_name(compiler: Compiler, field: Any) -> Expression:
     """Compile a field name, which is a literal or an operator expression."""
     if isinstance(field, str):
         if field.startswith("$"):
-            compiler.fail(f"field: {field!r} is a path; write {{'$literal': {field!r}}} for a name")
+            compiler.fail(
+                f"field must be a name, got the path {field!r}. Use {{'$literal': {field!r}}} "
+                "for a name that starts with '$'"
+            )
         return compiler.constant(field)
     if not isinstance(field, Mapping):
-        compiler.fail(f"field: wants a name, not {kind_of(field)}")
+        compiler.fail(f"field must be a string, got {kind_of(field)}")
     return compiler.at("field").expression(field)
 
 
 def _checked_name(location: str, name: Any) -> str:
     if not isinstance(name, str):
-        fail(location, f"field: wants a name, not {kind_of(name)}")
+        fail(location, f"field must be a string, got {kind_of(name)}")
     return name
 
 
 @form("$getField", "{field, input?}")
 def get_field(compiler: Compiler, argument: Any) -> Expression:
-    """The value of a field whose name may contain dots or $. `input` defaults to the document. Also
-    accepts the name alone.
-    """
+    """Reads a field, by default of the document. Also accepts the name alone."""
     if not isinstance(argument, Mapping) or any(str(name).startswith("$") for name in argument):
         argument = {"field": argument}
     spec = compiler.parts(argument, ("field",), ("input",))
@@ -144,7 +145,7 @@ def _changing(compiler: Compiler, spec: Mapping[str, Any], value: Expression) ->
         if is_nullish(old):
             return None
         if not isinstance(old, dict):
-            fail(location, f"input: wants an object, not {kind_of(old)}")
+            fail(location, f"input must be a dict, got {kind_of(old)}")
         new = value(document, scope)
         if new is not MISSING:
             return {**old, key: new}
@@ -155,14 +156,14 @@ def _changing(compiler: Compiler, spec: Mapping[str, Any], value: Expression) ->
 
 @form("$setField", "{field, input, value}")
 def set_field(compiler: Compiler, argument: Any) -> Expression:
-    """Sets a field whose name may contain dots or $."""
+    """Sets a field."""
     spec = compiler.parts(argument, ("field", "input", "value"))
     return _changing(compiler, spec, compiler.at("value").expression(spec["value"]))
 
 
 @form("$unsetField", "{field, input}")
 def unset_field(compiler: Compiler, argument: Any) -> Expression:
-    """Removes a field whose name may contain dots or $."""
+    """Removes a field."""
     spec = compiler.parts(argument, ("field", "input"))
     return _changing(compiler, spec, lambda _document, _scope: MISSING)
 
@@ -188,17 +189,17 @@ def _bson_size(value: Any) -> int:
 
 @operator("$bsonSize")
 def bson_size(location: str, value: Any) -> int:
-    """The size of the object as BSON, in bytes."""
+    """Size of a dict as BSON."""
     if not isinstance(value, dict):
-        fail(location, f"wants an object, not {kind_of(value)}")
+        fail(location, f"expected a dict, got {kind_of(value)}")
     return _bson_size(value)
 
 
 @operator("$binarySize")
 def binary_size(location: str, value: Any) -> int:
-    """The size of a string (in UTF-8) or of bytes, in bytes."""
+    """Size of bytes or a UTF-8 string."""
     if isinstance(value, bytes):
         return len(value)
     if not isinstance(value, str):
-        fail(location, f"wants a string or bytes, not {kind_of(value)}")
+        fail(location, f"expected a string or bytes, got {kind_of(value)}")
     return len(value.encode())

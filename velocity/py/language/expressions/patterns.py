@@ -1,4 +1,6 @@
-"""Regular expressions. The syntax is that of the `regex` package."""
+"""Regular expressions. The syntax is that of the `regex` package. `options` can contain `i m s
+x`.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ Finder = Callable[[str, int], Any]
 def _finder(location: str, pattern: Any, options: Any) -> Finder:
     """Return a function that searches a string for the pattern, starting at a position."""
     if isinstance(pattern, re.Pattern) and pattern.flags & (re.I | re.M | re.S | re.X) and options:
-        fail(location, "options stand in the pattern already")
+        fail(location, "options cannot be combined with a compiled pattern that has flags")
     try:
         text, flags = pattern_parts(pattern, None if is_nullish(options) else options)
         return pattern_finder(text, flags, location)
@@ -29,7 +31,7 @@ def _has_null_argument(location: str, input: Any, regex: Any) -> bool:
     if is_nullish(input) or is_nullish(regex):
         return True
     if not isinstance(input, str):
-        fail(location, f"input: wants a string, not {kind_of(input)}")
+        fail(location, f"input must be a string, got {kind_of(input)}")
     return False
 
 
@@ -39,7 +41,7 @@ def _match_result(match: Any) -> Fields:
 
 @operator("$regexMatch", named=True, nulls=False)
 def matches(location: str, input: Any, regex: Any, options: Any = None) -> bool:
-    """Whether the string matches the pattern; false for null. Options: i m s x."""
+    """Whether the pattern matches. False for `None`."""
     if _has_null_argument(location, input, regex):
         return False
     return _finder(location, regex, options)(input, 0) is not None
@@ -47,7 +49,7 @@ def matches(location: str, input: Any, regex: Any, options: Any = None) -> bool:
 
 @operator("$regexFind", named=True, nulls=False)
 def find(location: str, input: Any, regex: Any, options: Any = None) -> Any:
-    """{match, idx, captures} of the first match, or null."""
+    """`{match, idx, captures}` of the first match, or `None`."""
     if _has_null_argument(location, input, regex):
         return None
     found = _finder(location, regex, options)(input, 0)
@@ -56,7 +58,7 @@ def find(location: str, input: Any, regex: Any, options: Any = None) -> Any:
 
 @operator("$regexFindAll", named=True, nulls=False)
 def find_all(location: str, input: Any, regex: Any, options: Any = None) -> list[Fields]:
-    """A list of {match, idx, captures} for all matches."""
+    """A list of all matches."""
     if _has_null_argument(location, input, regex):
         return []
     finder, made, at = _finder(location, regex, options), [], 0

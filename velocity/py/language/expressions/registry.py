@@ -56,7 +56,8 @@ def operator(name: str, *, nulls: bool = True, named: bool = False) -> Callable[
         _location, *names = code.co_varnames[: code.co_argcount]
         required = names[: len(names) - len(function.__defaults__ or ())]
         optional = names[len(required) :]
-        shown = [*required, *(f"{each}?" for each in optional)]
+        shown = ["{}" if each.startswith("_") else each for each in required]  # unused: pass {}
+        shown += [f"{each}?" for each in optional]
         if named:
             compile = _with_names(function, required, optional, nulls)
             _declare(name, f"{{{', '.join(shown)}}}", function, compile)

@@ -1,4 +1,4 @@
-"""Sets. Lists are treated as sets: duplicates and order are ignored."""
+"""Sets. These operators take lists and ignore duplicates and order."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from velocity.py.values.ordering import order_key
 def _keyed(location: str, values: Any) -> dict[bytes, Any]:
     """Return the distinct elements by order key."""
     found: dict[bytes, Any] = {}
-    for value in checked_list(location, values, "lists"):
+    for value in checked_list(location, values, "each argument"):
         found.setdefault(order_key(value), value)
     return found
 
 
 @operator("$setUnion")
 def union(location: str, *values: Any) -> list[Any]:
-    """The elements that are in any of the lists."""
+    """Elements in any or all of the lists."""
     found: dict[bytes, Any] = {}
     for value in values:
         for key, item in _keyed(location, value).items():
@@ -30,21 +30,21 @@ def union(location: str, *values: Any) -> list[Any]:
 
 @operator("$setIntersection")
 def intersection(location: str, *values: Any) -> list[Any]:
-    """The elements that are in all of the lists."""
+    """Elements in any or all of the lists."""
     first, *others = [_keyed(location, value) for value in values] or [{}]
     return [item for key, item in first.items() if all(key in other for other in others)]
 
 
 @operator("$setDifference")
 def difference(location: str, first: Any, second: Any) -> list[Any]:
-    """The elements of the first list that are not in the second."""
+    """Elements only in `first`."""
     others = _keyed(location, second)
     return [value for key, value in _keyed(location, first).items() if key not in others]
 
 
 @operator("$setEquals", nulls=False)
 def equals(location: str, first: Any, second: Any, *more: Any) -> bool:
-    """Whether all lists have the same elements."""
+    """Whether the sets are equal."""
     keys = _keyed(location, first).keys()
     others = [_keyed(location, other).keys() for other in (second, *more)]
     return all(other == keys for other in others)
@@ -52,17 +52,17 @@ def equals(location: str, first: Any, second: Any, *more: Any) -> bool:
 
 @operator("$setIsSubset", nulls=False)
 def is_subset(location: str, first: Any, second: Any) -> bool:
-    """Whether the first list is a subset of the second."""
+    """Whether `second` contains `first`."""
     return _keyed(location, first).keys() <= _keyed(location, second).keys()
 
 
 @operator("$allElementsTrue", nulls=False)
 def all_true(location: str, values: Any) -> bool:
-    """Whether all elements are true."""
+    """Whether all or any elements are true."""
     return all(map(is_true, checked_list(location, values)))
 
 
 @operator("$anyElementTrue", nulls=False)
 def any_true(location: str, values: Any) -> bool:
-    """Whether any element is true."""
+    """Whether all or any elements are true."""
     return any(map(is_true, checked_list(location, values)))

@@ -27,15 +27,15 @@ class Sort:
     """A compiled stable sort. A list sorts by its minimum, or by its maximum if descending."""
 
     def __init__(self, location: str, spec: Any) -> None:
-        fields = checked_mapping(location, spec, "an object of paths with 1 or -1")
+        fields = checked_mapping(location, spec, "a dict of paths with 1 or -1")
         if not fields:
-            fail(location, "wants one path or more")
+            fail(location, "at least one sort field is required")
         self._paths: list[tuple[list[str], int]] = []
         for path, direction in fields.items():
             parts = checked_path(location, path)
             sign = as_integer(direction)
             if not is_integer(sign) or sign not in (1, -1):
-                fail(location, f"{path!r}: wants 1 or -1, not {direction!r}")
+                fail(location, f"the direction of {path!r} must be 1 or -1, got {direction!r:.80}")
             self._paths.append((parts, sign))
 
     @property

@@ -111,7 +111,7 @@ class Merged:
     def add(self, value: Any) -> None:
         if not is_nullish(value):
             if not isinstance(value, dict):
-                fail(self._location, f"wants objects, not {kind_of(value)}")
+                fail(self._location, f"expected a dict, got {kind_of(value)}")
             self._fields.update(value)
 
     def result(self) -> Fields:
@@ -129,7 +129,7 @@ class Flatten:
 
     def add(self, value: Any) -> None:
         if value is not MISSING:
-            for item in checked_list(self._location, value, "lists"):
+            for item in checked_list(self._location, value, "each value"):
                 self._state.add(item)
 
     def result(self) -> list[Any]:

@@ -1,5 +1,5 @@
-"""Strings. Positions are zero-based. They count code points for operators whose names end in CP,
-and UTF-8 bytes for the others.
+"""Strings. Positions start at 0. Operators ending in `CP` count code points, the others UTF-8
+bytes.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _WHITESPACE = (
 
 def checked_text(location: str, value: Any) -> str:
     if not isinstance(value, str):
-        fail(location, f"wants strings, not {kind_of(value)}")
+        fail(location, f"expected a string, got {kind_of(value)}")
     return value
 
 
@@ -37,46 +37,46 @@ def _as_text(location: str, value: Any) -> str:
 
 @operator("$concat")
 def concatenate(location: str, *values: Any) -> Any:
-    """Concatenates strings."""
+    """Concatenation."""
     return "".join([checked_text(location, value) for value in values])
 
 
 @operator("$toLower", nulls=False)
 def lower(location: str, value: Any) -> str:
-    """Converts ASCII letters to lowercase. Null becomes an empty string."""
+    """Converts ASCII letters only. `None` becomes `""`."""
     text = _as_text(location, value)
     return text.lower() if text.isascii() else "".join(c.lower() if c < "\x80" else c for c in text)
 
 
 @operator("$toUpper", nulls=False)
 def upper(location: str, value: Any) -> str:
-    """Converts ASCII letters to uppercase. Null becomes an empty string."""
+    """Converts ASCII letters only. `None` becomes `""`."""
     text = _as_text(location, value)
     return text.upper() if text.isascii() else "".join(c.upper() if c < "\x80" else c for c in text)
 
 
 @operator("$strcasecmp", nulls=False)
 def compare_letters(location: str, first: Any, second: Any) -> int:
-    """Compares two strings, ignoring the case of ASCII letters: -1, 0 or 1."""
+    """-1, 0 or 1, ignoring ASCII case."""
     a, b = upper(location, first).encode(), upper(location, second).encode()
     return int(a > b) - int(a < b)
 
 
 @operator("$strLenCP", nulls=False)
 def characters(location: str, value: Any) -> int:
-    """The length in code points."""
+    """Length."""
     return len(checked_text(location, value))
 
 
 @operator("$strLenBytes", nulls=False)
 def size(location: str, value: Any) -> int:
-    """The length in bytes."""
+    """Length."""
     return len(checked_text(location, value).encode())
 
 
 @operator("$substrCP", nulls=False)
 def part(location: str, value: Any, start: Any, count: Any) -> str:
-    """`count` code points starting at `start`."""
+    """Substring."""
     start, count = (
         checked_integer(location, start, "start", 0),
         checked_integer(location, count, "count", 0),
@@ -90,9 +90,7 @@ def _cut(number: Any) -> Any:
 
 @operator("$substrBytes", nulls=False)
 def part_of_bytes(location: str, value: Any, start: Any, count: Any) -> str:
-    """`count` bytes starting at `start`, or the rest if `count` is negative. Splitting a character
-    is an error.
-    """
+    """Substring, to the end if `count` is negative. Cannot split a character."""
     start, count = (
         checked_integer(location, _cut(start), "start"),
         checked_integer(location, _cut(count), "count"),
@@ -103,12 +101,12 @@ def part_of_bytes(location: str, value: Any, start: Any, count: Any) -> str:
     try:
         return data[start : len(data) if count < 0 else start + count].decode()
     except UnicodeDecodeError:
-        fail(location, f"start {start} and count {count} cut a character in two")
+        fail(location, f"start {start} and count {count} split a UTF-8 character. Use $substrCP")
 
 
 @operator("$substr", nulls=False)
 def part_of_old(location: str, value: Any, start: Any, count: Any) -> str:
-    """A synonym for $substrBytes."""
+    """Substring, to the end if `count` is negative. Cannot split a character."""
     return str(part_of_bytes(location, value, start, count))
 
 
@@ -120,7 +118,7 @@ def _found_at(location: str, text: Any, needle: Any, start: Any, end: Any) -> An
 
 @operator("$indexOfCP", nulls=False)
 def index_of(location: str, text: Any, part: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The code point index of the first occurrence between `start` and `end`, or -1."""
+    """First index of `part`, or -1."""
     if is_nullish(text):
         return None
     return _found_at(
@@ -130,7 +128,7 @@ def index_of(location: str, text: Any, part: Any, start: Any = 0, end: Any = MIS
 
 @operator("$indexOfBytes", nulls=False)
 def index_of_bytes(location: str, text: Any, part: Any, start: Any = 0, end: Any = MISSING) -> Any:
-    """The byte index of the first occurrence between `start` and `end`, or -1."""
+    """First index of `part`, or -1."""
     if is_nullish(text):
         return None
     data, needle = checked_text(location, text).encode(), checked_text(location, part).encode()
@@ -139,27 +137,27 @@ def index_of_bytes(location: str, text: Any, part: Any, start: Any = 0, end: Any
 
 @operator("$split")
 def split(location: str, text: Any, separator: Any) -> Any:
-    """Splits a string at a separator."""
+    """Splits into a list."""
     if not checked_text(location, separator):
-        fail(location, "wants a separator that is not empty")
+        fail(location, "separator must not be empty")
     return checked_text(location, text).split(separator)
 
 
 @operator("$trim", named=True)
 def trim(location: str, input: Any, chars: Any = _WHITESPACE) -> str:
-    """Removes whitespace, or the characters in `chars`, from both ends."""
+    """Strips whitespace or `chars`."""
     return checked_text(location, input).strip(checked_text(location, chars))
 
 
 @operator("$ltrim", named=True)
 def trim_left(location: str, input: Any, chars: Any = _WHITESPACE) -> str:
-    """Like $trim, at the start only."""
+    """Strips whitespace or `chars`."""
     return checked_text(location, input).lstrip(checked_text(location, chars))
 
 
 @operator("$rtrim", named=True)
 def trim_right(location: str, input: Any, chars: Any = _WHITESPACE) -> str:
-    """Like $trim, at the end only."""
+    """Strips whitespace or `chars`."""
     return checked_text(location, input).rstrip(checked_text(location, chars))
 
 
@@ -171,11 +169,11 @@ def _replaced(location: str, given: tuple[Any, Any, Any], count: int) -> str | N
 
 @operator("$replaceOne", named=True, nulls=False)
 def replace_one(location: str, input: Any, find: Any, replacement: Any) -> str | None:
-    """Replaces the first occurrence of `find`."""
+    """Replaces a substring."""
     return _replaced(location, (input, find, replacement), 1)
 
 
 @operator("$replaceAll", named=True, nulls=False)
 def replace_all(location: str, input: Any, find: Any, replacement: Any) -> str | None:
-    """Replaces all occurrences of `find`."""
+    """Replaces a substring."""
     return _replaced(location, (input, find, replacement), -1)

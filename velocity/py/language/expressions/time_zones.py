@@ -53,18 +53,22 @@ def zone_of(location: str, name: Any) -> tzinfo:
     """Return the time zone for an offset (+02:00) or a name (Europe/Oslo)."""
     found = _named(name) if isinstance(name, str) else None
     if found is None:
-        fail(location, f"timezone: {name!r} is neither an offset such as '+02:00' nor a known name")
+        fail(
+            location,
+            "timezone must be an offset such as '+02:00' or a name such as "
+            f"'Europe/Oslo', got {name!r:.80}",
+        )
     return found
 
 
 def moment_in(location: str, value: Any, zone: tzinfo) -> datetime:
     """Convert a datetime to a time zone."""
     if not isinstance(value, datetime):
-        fail(location, f"wants a time, not {kind_of(value)}")
+        fail(location, f"expected a datetime, got {kind_of(value)}")
     try:
         return value.astimezone(zone)
     except OverflowError:
-        fail(location, f"{value.isoformat()} is beyond the years 1 to 9999 in that time zone")
+        fail(location, f"{value.isoformat()} is outside the years 1 to 9999 in time zone {zone}")
 
 
 def instant_of(location: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
@@ -75,4 +79,4 @@ def instant_of(location: str, clock: datetime, zone: tzinfo, fold: int = 0) -> d
             return first
         return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(timezone.utc))
     except OverflowError:
-        fail(location, "the result is no time that can be stored")
+        fail(location, "the resulting datetime is outside the years 1 to 9999")

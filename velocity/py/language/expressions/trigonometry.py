@@ -24,9 +24,9 @@ def _declare(
     def apply(location: str, value: Any) -> float:
         check_numbers(location, value)
         if finite and math.isinf(value):
-            fail(location, f"wants a finite number, not {value}")
+            fail(location, f"expected a finite number, got {value}")
         if value < low or value > high:
-            fail(location, f"wants a number from {low} to {high}, not {value}")
+            fail(location, f"expected a number from {low} to {high}, got {value}")
         try:
             return function(value)
         except OverflowError:  # only $sinh and $cosh overflow
@@ -40,24 +40,24 @@ def _inverse_tangent_h(value: float) -> float:
     return math.copysign(math.inf, value) if abs(value) == 1 else math.atanh(value)
 
 
-_declare("$sin", "The sine.", math.sin, finite=True)
-_declare("$cos", "The cosine.", math.cos, finite=True)
-_declare("$tan", "The tangent.", math.tan, finite=True)
-_declare("$asin", "The inverse sine.", math.asin, -1, 1)
-_declare("$acos", "The inverse cosine.", math.acos, -1, 1)
-_declare("$acosh", "The inverse hyperbolic cosine.", math.acosh, 1, math.inf)
-_declare("$atanh", "The inverse hyperbolic tangent.", _inverse_tangent_h, -1, 1)
-_declare("$atan", "The inverse tangent.", math.atan)
-_declare("$sinh", "The hyperbolic sine.", math.sinh)
-_declare("$cosh", "The hyperbolic cosine.", math.cosh)
-_declare("$tanh", "The hyperbolic tangent.", math.tanh)
-_declare("$asinh", "The inverse hyperbolic sine.", math.asinh)
-_declare("$degreesToRadians", "Converts degrees to radians.", math.radians)
-_declare("$radiansToDegrees", "Converts radians to degrees.", math.degrees)
+_declare("$sin", "Trigonometric functions.", math.sin, finite=True)
+_declare("$cos", "Trigonometric functions.", math.cos, finite=True)
+_declare("$tan", "Trigonometric functions.", math.tan, finite=True)
+_declare("$asin", "Inverse trigonometric functions.", math.asin, -1, 1)
+_declare("$acos", "Inverse trigonometric functions.", math.acos, -1, 1)
+_declare("$acosh", "Inverse hyperbolic functions.", math.acosh, 1, math.inf)
+_declare("$atanh", "Inverse hyperbolic functions.", _inverse_tangent_h, -1, 1)
+_declare("$atan", "Inverse trigonometric functions.", math.atan)
+_declare("$sinh", "Hyperbolic functions.", math.sinh)
+_declare("$cosh", "Hyperbolic functions.", math.cosh)
+_declare("$tanh", "Hyperbolic functions.", math.tanh)
+_declare("$asinh", "Inverse hyperbolic functions.", math.asinh)
+_declare("$degreesToRadians", "Converts an angle.", math.radians)
+_declare("$radiansToDegrees", "Converts an angle.", math.degrees)
 
 
 @operator("$atan2")
 def angle(location: str, y: Any, x: Any) -> float:
-    """The angle of the point (x, y)."""
+    """Angle of the point (x, y)."""
     check_numbers(location, y, x)
     return math.atan2(y, x)

@@ -37,7 +37,7 @@ def kind_of(value: Any) -> str:
     """Describe a value's type for an error message."""
     if value is MISSING:
         return "a missing value"
-    return "null" if value is None else type(value).__name__
+    return "None" if value is None else type(value).__name__
 
 
 def is_nullish(value: Any) -> bool:
@@ -59,30 +59,34 @@ def value_key(value: Any) -> bytes:
 def checked_mapping(location: str, value: Any, what: str) -> Mapping[str, Any]:
     """Validate and return a mapping with string keys."""
     if not isinstance(value, Mapping):
-        fail(location, f"wants {what}, not {kind_of(value)}")
+        fail(location, f"expected {what}, got {kind_of(value)}")
     for name in value:
         if not isinstance(name, str):
-            fail(location, f"{name!r}: a name is a string, not {type(name).__name__}")
+            fail(location, f"keys must be strings, got {name!r:.80}")
     return value
 
 
 def checked_name(location: str, name: Any) -> str:
     """Validate and return the name of a new field, which must not be a path."""
     if not isinstance(name, str) or not name or "." in name or name.startswith("$"):
-        fail(location, f"{name!r}: wants a field's name without '.' or a leading '$'")
+        fail(
+            location,
+            "a field name must be a non-empty string without '.' or a leading '$', got "
+            f"{name!r:.80}",
+        )
     return name
 
 
 def checked_path(location: str, path: Any) -> list[str]:
     """Validate a dotted path and return its components, none of which may start with $."""
     if not isinstance(path, str):
-        fail(location, f"{path!r}: a path is a string, not {type(path).__name__}")
+        fail(location, f"a path must be a string, got {path!r:.80}")
     parts = path.split(".")
     for part in parts:
         if not part:
-            fail(location, f"{path!r}: a path has no empty part")
+            fail(location, f"path {path!r} has an empty component")
         if part.startswith("$"):
-            fail(location, f"{path!r}: no part of a path begins with '$' here")
+            fail(location, f"path components must not start with '$', got {path!r}")
     return parts
 
 

@@ -1,4 +1,4 @@
-"""Variables and iteration over lists."""
+"""Variables and iteration. The current element is `$$this`, or the name in `as`."""
 
 from __future__ import annotations
 
@@ -20,12 +20,10 @@ if TYPE_CHECKING:
 
 @form("$let", "{vars, in}")
 def let(compiler: Compiler, argument: Any) -> Expression:
-    """Evaluates `in` with each name in `vars` bound as $$name. Binding CURRENT changes the root of
-    field paths.
-    """
+    """Binds each name in `vars` as `$$name`. Binding `CURRENT` changes the root of paths."""
     spec = compiler.parts(argument, ("vars", "in"))
     inner = compiler.at("vars")
-    names = checked_mapping(inner.location, spec["vars"], "an object of names and expressions")
+    names = checked_mapping(inner.location, spec["vars"], "a dict of names and expressions")
     values = {
         name if name == "CURRENT" else inner.variable(name): inner.expression(value)
         for name, value in names.items()
@@ -41,7 +39,7 @@ def let(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$map", "{input, as?, in}")
 def each(compiler: Compiler, argument: Any) -> Expression:
-    """Evaluates `in` for each element, which is bound to $$this or to the name in `as`."""
+    """Evaluates `in` for each element."""
     spec = compiler.parts(argument, ("input", "in"), ("as",))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
@@ -53,7 +51,7 @@ def each(compiler: Compiler, argument: Any) -> Expression:
         if is_nullish(items):
             return None
         inside, made = dict(scope), []
-        for item in checked_list(location, items, "a list as input"):
+        for item in checked_list(location, items):
             inside[name] = item
             value = body(document, inside)
             made.append(None if value is MISSING else value)
@@ -64,9 +62,7 @@ def each(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$filter", "{input, as?, cond, limit?}")
 def choose(compiler: Compiler, argument: Any) -> Expression:
-    """The elements for which `cond` is true, at most `limit`. Each is bound to $$this or to the
-    name in `as`.
-    """
+    """Elements for which `cond` is true."""
     spec = compiler.parts(argument, ("input", "cond"), ("as", "limit"))
     source = compiler.at("input").expression(spec["input"])
     name = compiler.at("as").variable(spec.get("as", "this"))
@@ -78,7 +74,7 @@ def choose(compiler: Compiler, argument: Any) -> Expression:
         items = source(document, scope)
         if is_nullish(items):
             return None
-        checked_list(location, items, "a list as input")
+        checked_list(location, items)
         most = limit(document, scope)
         most = len(items) if is_nullish(most) else checked_integer(location, most, "limit", 1)
         inside, found = dict(scope), []
@@ -95,7 +91,7 @@ def choose(compiler: Compiler, argument: Any) -> Expression:
 
 @form("$reduce", "{input, initialValue, in}")
 def fold(compiler: Compiler, argument: Any) -> Expression:
-    """Folds a list: evaluates `in` for each element ($$this) with the result so far ($$value)."""
+    """Folds a list. `$$value` is the result so far."""
     spec = compiler.parts(argument, ("input", "initialValue", "in"))
     source = compiler.at("input").expression(spec["input"])
     start = compiler.at("initialValue").expression(spec["initialValue"])
@@ -107,7 +103,7 @@ def fold(compiler: Compiler, argument: Any) -> Expression:
         if is_nullish(items):
             return None
         inside = {**scope, "value": start(document, scope)}
-        for item in checked_list(location, items, "a list as input"):
+        for item in checked_list(location, items):
             inside["this"] = item
             inside["value"] = body(document, inside)
         return inside["value"]

@@ -22,6 +22,7 @@ from velocity.py.language.operators.paths import (
     names_id,
 )
 from velocity.py.language.operators.positional import check_names, expanded, read_array_filters
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
@@ -93,7 +94,8 @@ class Update:
         for operator, value in self._ids:
             if value != id and (inserting or operator != "$setOnInsert"):
                 raise QueryError(
-                    f"{operator} '_id': a document's id cannot be changed: {id!r} to {value!r:.80}"
+                    f"{operator} '_id': a document's id cannot be changed (from {id!r} to "
+                    f"{value!r:.80})"
                 )
         result: Fields = copied(fields)
         changes = self._resolve_positions(result) if self._positional else self._changes
@@ -123,11 +125,13 @@ class Update:
 def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
     """Validate an operator and return its (path, argument) pairs. Raises QueryError."""
     if not isinstance(operator, str) or not operator.startswith("$"):
-        raise QueryError(f"{operator!r}: an update holds operators or plain fields, not both")
+        raise QueryError(
+            f"an update cannot mix operators and plain fields, got the field {operator!r}"
+        )
     if operator not in _OPERATORS:
-        raise QueryError(f"{operator}: unknown update operator; known: {' '.join(_OPERATORS)}")
+        raise QueryError(unknown_name("update operator", operator, _OPERATORS))
     if not isinstance(paths, Mapping):
-        raise QueryError(f"{operator}: wants an object of paths and values, not {kind_of(paths)}")
+        raise QueryError(f"{operator} requires a dict of paths and values, got {kind_of(paths)}")
     for path in paths:
         check_path(operator, path)
     return list(paths.items())
@@ -147,7 +151,7 @@ def _read_current_date(argument: tuple[Any, datetime]) -> datetime:
     value, now = argument
     if value is True or value in ({"$type": "date"}, {"$type": "timestamp"}):
         return now
-    raise QueryError(f"wants true or {{'$type': 'date'}}, not {value!r}")
+    raise QueryError(f"expected True or {{'$type': 'date'}}, got {value!r:.80}")
 
 
 _OPERATORS = {

@@ -22,6 +22,7 @@ from velocity.py.language.operators.paths import (
     make_parent,
     store,
 )
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import as_integer, compound_key, is_integer, order_key
 
@@ -41,7 +42,7 @@ def _list_at(container: Any, part: str) -> list[Any] | None:
     if old is ABSENT:
         return None
     if not isinstance(old, list):
-        raise QueryError(f"the value there is not a list but {kind_of(old)}")
+        raise QueryError(f"the stored value must be a list, got {kind_of(old)}")
     return old
 
 
@@ -51,12 +52,12 @@ def _each(argument: Any, modifiers: tuple[str, ...]) -> list[Any]:
         return [argument]
     for name in argument:
         if name not in modifiers:
-            raise QueryError(f"{name}: unknown modifier; known: {' '.join(modifiers)}")
+            raise QueryError(unknown_name("modifier", name, modifiers))
     if "$each" not in argument:
-        raise QueryError(f"{next(iter(argument))}: wants $each beside it")
+        raise QueryError(f"{next(iter(argument))} requires $each")
     items = argument["$each"]
     if not isinstance(items, (list, tuple)):
-        raise QueryError(f"$each wants a list, not {kind_of(items)}")
+        raise QueryError(f"$each requires a list, got {kind_of(items)}")
     return list(items)
 
 
@@ -76,7 +77,7 @@ def read_push(argument: Any) -> Push:
     argument = {name: as_integer(value) for name, value in argument.items()}
     for name in ("$slice", "$position"):
         if name in argument and not is_integer(argument[name]):
-            raise QueryError(f"{name} wants a whole number, not {argument[name]!r}")
+            raise QueryError(f"{name} requires an integer, got {argument[name]!r:.80}")
     key = _read_sort(argument["$sort"]) if "$sort" in argument else None
     return Push(items, argument.get("$position"), key, argument.get("$slice"))
 
@@ -86,13 +87,17 @@ def _read_sort(sort: Any) -> Callable[[Any], bytes]:
     if is_integer(sort) and sort in (1, -1):
         return lambda item: compound_key([(item, sort)])
     if not isinstance(sort, Mapping) or not sort:
-        raise QueryError(f"$sort wants 1, -1 or an object of paths with 1 or -1, not {sort!r}")
+        raise QueryError(f"$sort requires 1, -1 or a dict of paths with 1 or -1, got {sort!r:.80}")
     sort = {path: as_integer(direction) for path, direction in sort.items()}
     for path, direction in sort.items():
         if not isinstance(path, str) or not all(path.split(".")):
-            raise QueryError(f"$sort {path!r}: a path is a string without empty parts")
+            raise QueryError(
+                f"a $sort path must be a string without empty components, got {path!r:.80}"
+            )
         if not is_integer(direction) or direction not in (1, -1):
-            raise QueryError(f"$sort {path!r}: wants 1 or -1, not {direction!r}")
+            raise QueryError(
+                f"the $sort direction of {path!r} must be 1 or -1, got {direction!r:.80}"
+            )
     fields = [(path.split("."), direction) for path, direction in sort.items()]
     return lambda item: compound_key(
         [(_value_inside(item, parts), direction) for parts, direction in fields]
@@ -153,7 +158,7 @@ def read_pull(argument: Any) -> Callable[[Any], bool]:
 
 def read_pull_all(argument: Any) -> Callable[[Any], bool]:
     if not isinstance(argument, (list, tuple)):
-        raise QueryError(f"wants a list of values, not {kind_of(argument)}")
+        raise QueryError(f"expected a list of values, got {kind_of(argument)}")
     keys = {order_key(item) for item in argument}
     return lambda item: order_key(item) in keys
 
@@ -167,7 +172,7 @@ def pull(root: Fields, parts: list[str], should_remove: Callable[[Any], bool]) -
 
 def read_pop(argument: Any) -> int:
     if not isinstance(argument, (int, float)) or argument not in (1, -1) or argument is True:
-        raise QueryError(f"wants 1 (the last element) or -1 (the first), not {argument!r}")
+        raise QueryError(f"expected 1 (last element) or -1 (first element), got {argument!r:.80}")
     return int(argument)
 
 

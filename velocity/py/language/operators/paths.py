@@ -20,19 +20,19 @@ Fields = dict[str, Any]
 def check_path(operator: str, path: object) -> None:
     """Raise QueryError if this is not a valid update path."""
     if not isinstance(path, str):
-        raise QueryError(f"{operator} {path!r}: a path is a string, not {type(path).__name__}")
+        raise QueryError(f"{operator}: a path must be a string, got {path!r:.80}")
     parts = path.split(".")
     if parts[0] == "_id" and operator != "$unset" and not names_id(operator, path):
         raise QueryError(f"{operator} {path!r}: a document's id cannot be changed")
     for part in parts:
         if not part:
-            raise QueryError(f"{operator} {path!r}: a path has no empty part")
+            raise QueryError(f"{operator} {path!r}: the path has an empty component")
         if part.startswith("$") and (
             part is parts[0] or operator == "$rename" or not POSITIONAL.fullmatch(part)
         ):
             raise QueryError(
-                f"{operator} {path!r}: {part!r} cannot stand here: behind a list it may be $, $[] "
-                "or $[name], but not for $rename"
+                f"{operator} {path!r}: invalid path component {part!r}. Only $, $[] and "
+                "$[name] can start with '$', and only after a list field and not in $rename"
             )
 
 
@@ -51,7 +51,9 @@ def check_conflicts(touched: list[tuple[str, str]]) -> None:
         parts = path.split(".")
         for size in range(1, len(parts) + 1):
             if ".".join(parts[:size]) in seen:
-                raise QueryError(f"{operator} {path!r}: this path is changed twice in one update")
+                raise QueryError(
+                    f"{operator} {path!r}: the update also changes this path or one of its parents"
+                )
         seen.add(path)
 
 
@@ -106,9 +108,11 @@ def _check_container(container: Any, part: str) -> None:
     if isinstance(container, dict):
         return
     if not isinstance(container, list):
-        raise QueryError(f"{part!r} cannot be inside a value of type {kind_of(container)}")
+        raise QueryError(f"cannot access field {part!r} in a value of type {kind_of(container)}")
     if list_position(part) is None:
-        raise QueryError(f"{part!r} cannot be inside a list: a position is wanted")
+        raise QueryError(
+            f"cannot access field {part!r} in a list. Use a position or a positional operator"
+        )
 
 
 def store(container: Any, part: str, value: Any) -> None:
@@ -120,7 +124,8 @@ def store(container: Any, part: str, value: Any) -> None:
     position = list_position(part) or 0
     if position - len(container) > LIST_FILL_MAX:
         raise QueryError(
-            f"position {position} is too far past the end of a list of {len(container)}"
+            f"position {position} is more than {LIST_FILL_MAX:,} past the end of a list "
+            f"of length {len(container)}"
         )
     container.extend([None] * (position + 1 - len(container)))
     container[position] = value
@@ -128,4 +133,4 @@ def store(container: Any, part: str, value: Any) -> None:
 
 def kind_of(value: Any) -> str:
     """Describe a value's type for an error message."""
-    return "null" if value is None else type(value).__name__
+    return "None" if value is None else type(value).__name__

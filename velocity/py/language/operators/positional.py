@@ -11,6 +11,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
+from velocity._core.suggestions import did_you_mean
 from velocity.py.language.operators.matched import Matched
 from velocity.py.language.operators.paths import ABSENT, POSITIONAL, Fields, child, kind_of
 
@@ -32,26 +33,31 @@ def read_array_filters(array_filters: Any) -> dict[str, Filter]:
     if array_filters is None:
         return {}
     if not isinstance(array_filters, (list, tuple)):
-        raise QueryError(f"array_filters: wants a list of filters, not {kind_of(array_filters)}")
+        raise QueryError(f"array_filters must be a list of filters, got {kind_of(array_filters)}")
     known: dict[str, Filter] = {}
     for at, spec in enumerate(array_filters):
         try:
             name = _name_of(spec)
             if name in known:
-                raise QueryError(f"{name!r} has a filter already")
+                raise QueryError(f"duplicate filter for the identifier {name!r}")
             known[name] = Filter(spec)
         except QueryError as error:
-            raise QueryError(f"array_filters: [{at}]: {error}") from None
+            raise QueryError(f"array_filters[{at}]: {error}") from None
     return known
 
 
 def _name_of(spec: Any) -> str:
     names = set(_names(spec)) if isinstance(spec, Mapping) else set()
     if len(names) != 1:
-        raise QueryError("wants a filter whose paths all begin with one name")
+        raise QueryError(
+            f"expected a filter whose paths all start with the same identifier, got {spec!r:.80}"
+        )
     [name] = names
     if name_in(f"$[{name}]") is None:
-        raise QueryError(f"{name!r}: a name begins with a small letter, and has letters and digits")
+        raise QueryError(
+            "an identifier must start with a lowercase letter and contain only letters "
+            f"and digits, got {name!r}"
+        )
     return name
 
 
@@ -68,9 +74,9 @@ def check_names(paths: Sequence[list[str]], known: Mapping[str, Filter]) -> None
     """Reject names without a filter, and filters that no path uses."""
     used = {name for parts in paths for part in parts if (name := name_in(part)) is not None}
     for name in used - known.keys():
-        raise QueryError(f"$[{name}]: array_filters has no filter of this name")
+        raise QueryError(f"array_filters has no filter for $[{name}]{did_you_mean(name, known)}")
     for name in known.keys() - used:
-        raise QueryError(f"array_filters: no path of the update uses $[{name}]")
+        raise QueryError(f"array_filters has a filter for $[{name}], which the update does not use")
 
 
 def expanded(
@@ -102,12 +108,14 @@ def _positions(
 ) -> Iterator[int]:
     part = parts[at]
     if part != MATCHED and not isinstance(items, list):
-        what = "there is nothing" if items is ABSENT else f"there is {kind_of(items)}"
-        raise QueryError(f"{part} wants a list in front of it, and {what}")
+        what = "a missing value" if items is ABSENT else kind_of(items)
+        raise QueryError(f"{part} requires a list, got {what}")
     if part == MATCHED:
         position = None if matched is None else matched.position(root, parts[:at])
         if position is None:
-            raise QueryError("$: the filter says nothing about an element of a list")
+            raise QueryError(
+                "cannot resolve the positional $: the filter did not match a list element"
+            )
         yield position
         return
     name = name_in(part)

@@ -19,6 +19,7 @@ from velocity.py.language.operators.paths import (
     make_parent,
     store,
 )
+from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import INT_MAX, INT_MIN, is_integer, is_number, order_key
 
@@ -45,7 +46,7 @@ def unset(root: Fields, parts: list[str], _value: Any) -> None:
 
 def read_number(argument: Any) -> Any:
     if not is_number(argument):
-        raise QueryError(f"wants a number, not {kind_of(argument)}")
+        raise QueryError(f"expected a number, got {kind_of(argument)}")
     return argument
 
 
@@ -57,13 +58,13 @@ def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[An
         store(container, parts[-1], start)
         return
     if not is_number(old):
-        raise QueryError(f"the value there is not a number but {kind_of(old)}")
+        raise QueryError(f"the stored value must be a number, got {kind_of(old)}")
     try:
         new = compute(old)
     except OverflowError:
-        raise QueryError("the result does not fit a float") from None
+        raise QueryError("the result is out of range for a float") from None
     if isinstance(new, int) and not INT_MIN <= new <= INT_MAX:
-        raise QueryError(f"the result {new} does not fit 64 bits")
+        raise QueryError(f"the result {new} is out of range for a 64-bit integer")
     store(container, parts[-1], new)
 
 
@@ -79,19 +80,19 @@ def multiply(root: Fields, parts: list[str], factor: Any) -> None:
 def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
     """Parse {and: int, or: int, xor: int} into (function, operand) steps."""
     if not isinstance(argument, Mapping) or not argument:
-        raise QueryError(f"wants an object with {' '.join(_BITS)}, not {argument!r:.80}")
+        raise QueryError(f"expected a dict with 'and', 'or' or 'xor', got {argument!r:.80}")
     for name, bits in argument.items():
         if name not in _BITS:
-            raise QueryError(f"{name!r:.80}: unknown; known: {' '.join(_BITS)}")
+            raise QueryError(unknown_name("bitwise operation", name, _BITS))
         if not is_integer(bits):
-            raise QueryError(f"{name} wants an int, not {kind_of(bits)}")
+            raise QueryError(f"{name!r} requires an integer, got {kind_of(bits)}")
     return [(_BITS[name], bits) for name, bits in argument.items()]
 
 
 def change_bits(root: Fields, parts: list[str], steps: Any) -> None:
     def changed(old: Any) -> int:
         if not is_integer(old):
-            raise QueryError(f"the value there is not an int but {kind_of(old)}")
+            raise QueryError(f"the stored value must be an integer, got {kind_of(old)}")
         for step, bits in steps:
             old = step(old, bits)
         return int(old)
@@ -136,5 +137,5 @@ def _reject_lists(root: Fields, parts: list[str]) -> None:
     container: Any = root
     for part in parts:
         if isinstance(container, list):
-            raise QueryError("the way leads through a list, where nothing can be renamed")
+            raise QueryError("the source and target paths must not pass through a list")
         container = child(container, part)
