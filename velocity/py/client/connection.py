@@ -15,6 +15,7 @@ from velocity._core.engine import ConnectionState, Mailbox, has_input
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
+from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
 from velocity.py.wire.handshake import STOP_NOTICE
 
@@ -78,7 +79,7 @@ class Connection(Channel):
         try:
             self.probe()
         except VelocityError as error:  # also if the handle was closed, or a failover has failed
-            raise unknown_outcome(reason(error)) from None
+            raise unknown_outcome(self, reason(error)) from None
 
     def find_mailbox(self) -> Mailbox | None:
         """Return the shared-memory mailbox, if the server is local and offers one.
@@ -129,7 +130,7 @@ class Connection(Channel):
                 raise
             if reads or self.had_no_effect(self.state.request):
                 return None
-            raise unknown_outcome(reason(error)) from None
+            raise unknown_outcome(self, reason(error)) from None
         if reply is None:
             self.close()
         return reply
@@ -141,7 +142,10 @@ class Connection(Channel):
             if reply.request == self.state.request:
                 return None if reply.kind == ERROR and reply.payload == STOP_NOTICE else reply
             if reply.request != 0:
-                raise FrameError(f"got the reply to request {reply.request}, which is not open")
+                raise FrameError(
+                    f"protocol error: expected the reply to request {self.state.request}, got the "
+                    f"reply to request {reply.request}"
+                )
             if self.about.get("final_notice"):  # older servers send it while they still execute
                 return None
 
@@ -175,10 +179,10 @@ def connected_to(address: Address, timeout: float) -> socket.socket:
     return connected
 
 
-def unknown_outcome(cause: str) -> UnavailableError:
+def unknown_outcome(connection: Connection, cause: str) -> UnavailableError:
+    """Return the error for a request that was sent but got no reply."""
     return UnavailableError(
-        f"the connection ended before the answer came ({cause}): whether the call took effect is "
-        "unknown; read before you repeat it",
+        f"{connection.text}: no reply from the server. {OUTCOME_TEXT['unknown']}. Cause: {cause}",
         "unknown",
     )
 
@@ -186,7 +190,8 @@ def unknown_outcome(cause: str) -> UnavailableError:
 def unanswered(connection: Connection) -> UnavailableError:
     """Return the error for a call that was resent until its timeout."""
     return UnavailableError(
-        f"{connection.text}: connections end before an answer comes: look at what the server logs",
+        f"{connection.text}: timed out because every connection was lost before a reply arrived. "
+        f"{OUTCOME_TEXT['not-applied']}. Check the server's log output",
         "not-applied",
     )
 
@@ -194,9 +199,9 @@ def unanswered(connection: Connection) -> UnavailableError:
 def reason(error: BaseException) -> str:
     """Describe why a connection failed, for an error message."""
     if isinstance(error, FileNotFoundError):
-        return "there is no such socket"
+        return "socket file not found"
     if isinstance(error, ConnectionRefusedError):
-        return "nobody listens there"
+        return "connection refused"
     if isinstance(error, VelocityError):
         return str(error)
     return getattr(error, "strerror", None) or str(error) or type(error).__name__

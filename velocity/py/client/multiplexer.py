@@ -236,7 +236,7 @@ class Multiplexer:
         if shared.unresponsive and reads and len(self._pool.addresses) > 1:
             return time.monotonic() + self._pool.timeout
         if request.sent and (shared.unresponsive or not reads):
-            raise unknown_outcome(shared.unresponsive or "the server has ended")
+            raise unknown_outcome(shared.connection, shared.unresponsive or "connection lost")
         if time.monotonic() > deadline:
             raise unanswered(shared.connection)
         return deadline

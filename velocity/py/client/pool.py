@@ -49,7 +49,7 @@ class DedicatedConnection:
         """Take the connection out for a request, or return None if there is none."""
         detect_fork()
         if self._closed:
-            raise DatabaseClosedError("it is closed")
+            raise DatabaseClosedError("the change stream or backup is closed")
         connection, self._connection = self._connection, None
         return connection
 
@@ -173,8 +173,8 @@ class Pool:
                 break
             time.sleep(PAUSE)
         raise UnavailableError(
-            f"no server answers ({'; '.join(errors)}): start `velocity serve` there, or correct "
-            "the address",
+            f"cannot connect to a server ({'; '.join(errors)}). Check the address, or start a "
+            "server with `velocity serve`",
             "not-applied",
         )
 

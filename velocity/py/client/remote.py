@@ -76,7 +76,7 @@ class RemoteBackend(RpcBackend):
         kwargs: Mapping[str, Any],
         line: DedicatedConnection | None = None,
     ) -> Any:
-        """line: has the connection on which the server keeps a watch or a backup open."""
+        """`line` holds the connection on which the server keeps a watch or a backup open."""
         payload = self.message(method, collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
         try:
@@ -192,7 +192,9 @@ class RemoteAdmin(Admin):
 def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBackend:
     """Connect to the first of these servers that responds."""
     if not addresses:
-        raise ConfigError("connect: wants an address, such as 127.0.0.1:7101 or unix:PATH")
+        raise ConfigError(
+            "connect requires at least one address, such as 127.0.0.1:7101 or unix:PATH"
+        )
     known = [address_of(each).anchored() for each in addresses]
     for address in known:
         address.require_tls(options.tls, options.insecure)

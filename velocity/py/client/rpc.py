@@ -44,7 +44,7 @@ class RpcBackend(Backend):
     def call(
         self, name: str, collection: Collection | None = None, /, *args: Any, **kwargs: Any
     ) -> Any:
-        """The same, by the method's name in the table."""
+        """Like `send`, but takes the method's name in the method table."""
         return self.send(METHODS[name], collection, args, kwargs)
 
     def intercept(self, call: Call) -> Any:
@@ -144,7 +144,7 @@ class DocumentCalls(Protocol):
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
-        """The same, without blocking a thread where that is possible."""
+        """Like `ask`, but avoids blocking a thread where possible."""
 
 
 class RpcCollection(CollectionHandle):

@@ -1,1 +1,1 @@
-"""Several machines as one database: one replicated log, and what is made of it."""
+"""Clustering and replication: Raft, its state machine, and the backend of a node."""

@@ -27,7 +27,10 @@ class ClusterAdmin:
 
     def __call__(self, operation: str, *args: Any) -> Any:
         if operation not in self._operations:
-            raise QueryError(f"this node knows no {operation[:80]!r} of a cluster")
+            raise QueryError(
+                f"node {self._node.name!r} does not support the cluster operation "
+                f"{operation[:80]!r}. Upgrade the node if it is older than the client"
+            )
         return self._operations[operation](*args)
 
     def members(self) -> list[dict[str, Any]]:
@@ -59,12 +62,15 @@ class ClusterAdmin:
         """
         if name in self._node.replica.members.left:
             raise ConfigError(
-                f"{name!r} was a node of this cluster and has left: take another name"
+                f"node {name!r} has left the cluster, and node ids cannot be reused. Choose a new "
+                "node id"
             )
         for member in self.members():
             if (member["node_id"] == name) != (member["address"] == address):
                 raise ConfigError(
-                    f"node {member['node_id']!r} is in the cluster already, at {member['address']}"
+                    f"cannot add node {name!r} at {address}: node {member['node_id']!r} is "
+                    f"already a member at {member['address']}. Each node must have its own id and "
+                    "address"
                 )
 
     def remove(self, name: str) -> None:
@@ -73,9 +79,12 @@ class ClusterAdmin:
         if name in members.left:
             return
         if name not in members.all:
-            raise NotFoundError(f"there is no node {name!r}; there are {', '.join(members.all)}")
+            raise NotFoundError(
+                f"node {name!r} is not a member of the cluster. Current members: "
+                f"{', '.join(members.all)}"
+            )
         if members.voters == (name,):
-            raise ConfigError(f"node {name!r} is the only one that votes: it has to stay")
+            raise ConfigError(f"cannot remove node {name!r}: it is the only voter of the cluster")
         self._node.change_membership("remove", name, {}, self._timeout)
 
     def leave(self) -> None:

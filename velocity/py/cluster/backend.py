@@ -31,7 +31,7 @@ from velocity.py.cluster.node.transport import serve_peer
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.replicated import ReplicatedBackend, collections_of
 from velocity.py.cluster.state.collections import replicated_output
-from velocity.py.cluster.state.eventual import refuse_unique
+from velocity.py.cluster.state.eventual import reject_unique
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -128,7 +128,7 @@ class NodeBackend(EmbeddedBackend):
         )
         self.admin.servers.append(self.server)
         node.on_failure = self.server.close  # its clients go to other nodes
-        if node.failure:  # just before
+        if node.failure:  # it failed before on_failure was set
             self.server.close()
         if not node.joined:
             join(node, cluster, timeout)
@@ -140,7 +140,7 @@ class NodeBackend(EmbeddedBackend):
             if self.server is not None:
                 self.server.close()
             self.sender.stop()
-            self.node.close()  # which ends calls that wait
+            self.node.close()  # fails the waiting calls
             self.sender.join()
             self._replicated.close()
         super().close()
@@ -165,8 +165,10 @@ class NodeBackend(EmbeddedBackend):
     # --- routing ---
 
     def part_of(self, name: object) -> VelocityDB | None:
-        """The part with a collection that all nodes have, as far as this node knows. None for a
-        local, missing or invalid name."""
+        """Return the part that holds a replicated collection, according to this node's state.
+
+        Returns None for a local, missing or invalid name.
+        """
         if not isinstance(name, str):
             return None
         if name in self.eventual.numbers:
@@ -181,7 +183,7 @@ class NodeBackend(EmbeddedBackend):
         return self.eventual if name in self.eventual.numbers else None
 
     def _current_part_of(self, name: object) -> VelocityDB | None:
-        """The same, including a collection that another node has just created."""
+        """Like `part_of`, but also finds a collection that another node has just created."""
         part = self.part_of(name)
         if part is None and isinstance(name, str) and not self._is_local(name):
             self.node.read_barrier(self._config.timeout)
@@ -196,7 +198,7 @@ class NodeBackend(EmbeddedBackend):
         return True
 
     def _common_part(self, names: Iterable[Any]) -> VelocityDB | None:
-        """The one part that has these collections. A missing one is reported by that part."""
+        """Return the part that holds all these collections. That part reports a missing one."""
         names = list(dict.fromkeys(name for name in names if isinstance(name, str)))
         parts = set(map(self._current_part_of, names))
         if len(parts) > 1 and not any(map(self._is_local, names)):
@@ -227,7 +229,7 @@ class NodeBackend(EmbeddedBackend):
         if level is Consistency.LOCAL:
             return self.part_of(name) is None and super().create_collection(name, schema, level)
         if level is Consistency.EVENTUAL:
-            refuse_unique(name, schema)
+            reject_unique(name, schema)
         return not self._is_local(name) and self.replicated.create_collection(name, schema, level)
 
     def drop_collection(self, name: str) -> None:
@@ -267,7 +269,9 @@ def _checked(config: Config) -> tuple[ClusterConfig, str]:
     """Return the cluster's settings, and the absolute directory: the program may call chdir."""
     cluster = config.cluster
     if not isinstance(cluster, ClusterConfig) or config.data_dir is None:
-        raise ConfigError("cluster: wants a ClusterConfig, and a data_dir for the log")
+        raise ConfigError(
+            "a cluster node requires a ClusterConfig as cluster, and a data_dir for its Raft log"
+        )
     if in_greenlet():
         raise ConfigError(
             "a cluster node cannot run under gevent or eventlet. Start it with "
@@ -277,19 +281,19 @@ def _checked(config: Config) -> tuple[ClusterConfig, str]:
     voters = min(config.replication_factor, founders)
     if config.quorum_size is not None and config.quorum_size > voters:
         raise ConfigError(
-            f"quorum_size: writes cannot wait for {config.quorum_size} nodes: the cluster "
-            f"begins with {voters}"
+            f"quorum_size must be at most the initial number of voters ({voters}), got "
+            f"{config.quorum_size}"
         )
     return cluster, os.path.abspath(config.data_dir)
 
 
 def _several_parts() -> ConsistencyError:
     return ConsistencyError(
-        "a batch or transaction is of quorum and strong collections, of eventual ones, or of local "
-        "ones, not of several kinds"
+        "a batch or transaction cannot mix these consistency levels. Its collections must be all "
+        "quorum or strong, all eventual, or all local"
     )
 
 
 def _listed(given: Any) -> Any:
-    """An argument that is iterated more than once. Anything else is rejected by the method."""
+    """Copy an iterable to a list, for repeated iteration. The method rejects anything else."""
     return list(given) if isinstance(given, Iterable) else given

@@ -48,7 +48,9 @@ def remove_temporary(directory: str) -> None:
 
 def reject_incremental(since: object) -> None:
     if since is not None:
-        raise BackupError("since: the backup of a cluster's node is always whole: leave it out")
+        raise BackupError(
+            "a cluster node does not support incremental backups. Omit since to make a full backup"
+        )
 
 
 def backup_node(

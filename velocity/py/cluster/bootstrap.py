@@ -44,8 +44,9 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
             unique = [index.name for index in stored_indexes(handles[name]) if index.unique]
             if unique and handles[name].level == Consistency.EVENTUAL.level:
                 raise ConfigError(
-                    f"{directory}: collection {name!r} is eventual, and no cluster can keep its "
-                    f"unique index {unique[0]!r}: drop that, or the unique field of its schema"
+                    f"{directory}: eventual collection {name!r} has the unique index "
+                    f"{unique[0]!r}, which a cluster cannot enforce. Drop the index, or remove "
+                    "the unique constraint from the schema"
                 )
         _copy(engine, config, target, sorted(set(names) - set(moved)), Members((cluster.node_id,)))
     for name in moved:
@@ -55,12 +56,15 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
 
 
 def _check_first_node(directory: str, moved: list[str], cluster: ClusterConfig) -> None:
-    prefix = f"{directory}: has replicated collections of its own ({', '.join(moved)})"
+    prefix = (
+        f"{directory}: the data directory already has non-local collections ({', '.join(moved)})"
+    )
     if cluster.join is not None:
-        raise ConfigError(f"{prefix}: a node that joins gets the cluster's: use a new directory")
+        raise ConfigError(f"{prefix}, so this node cannot join a cluster. Use a new data directory")
     if cluster.peers:
         raise ConfigError(
-            f"{prefix}: begin with this node alone, without peers, and let others join"
+            f"{prefix}, so this node must be the only initial member. Start it without peers, "
+            "then let the other nodes join"
         )
 
 

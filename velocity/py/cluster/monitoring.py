@@ -20,7 +20,7 @@ from velocity.py.records.results import Stats
 
 
 class NodeAdmin(EmbeddedAdmin):
-    """directory: the absolute path of the data directory."""
+    """The Admin of a node. `directory` is the absolute path of its data directory."""
 
     def __init__(self, local: Engine, config: Config, node: Node, directory: str) -> None:
         super().__init__(local, config)
@@ -52,9 +52,9 @@ class NodeAdmin(EmbeddedAdmin):
 
     def _checks(self) -> dict[str, str]:
         if leader := self._node.leader:
-            found = f"ok: {leader} leads{self._node.transport.describe_errors()}"
+            found = f"ok: the leader is {leader}{self._node.transport.describe_errors()}"
         else:
-            found = str(self._node.unavailable("not-applied"))
+            found = self._node.describe_outage()
         return merged_checks(self._engine, self._node.state.engines, {"cluster": found})
 
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:

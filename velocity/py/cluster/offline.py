@@ -80,9 +80,9 @@ class OfflineBackend(EmbeddedBackend):
     def intercept(self, call: Call) -> Any:
         if call.method.access is Access.WRITE:
             raise ReadOnlyError(
-                "this directory belongs to a node of a cluster, and the others would miss what is "
-                "written here: open it with cluster=ClusterConfig(...); without that it is only "
-                "read"
+                f"{self._config.data_dir}: the data directory of a cluster node is read-only when "
+                "opened directly, because the other nodes would miss the write. To change data, "
+                "open it with cluster=ClusterConfig(...)"
             )
         return call.run()
 

@@ -178,7 +178,7 @@ class ReplicatedBackend(RpcBackend):
         kwargs: Mapping[str, Any],
         session: Session | None = None,
     ) -> Any:
-        """session: of the client that calls, if one does."""
+        """`session` is the calling client's session, or None for a call in this process."""
         if method.access is Access.READ:
             return self._read(method, collection, args, kwargs, session)
         limited = method.name in LIMITED and kwargs.get("limit") is not None
@@ -191,8 +191,8 @@ class ReplicatedBackend(RpcBackend):
             return part(self._write_chosen(method, collection, args, rest))
         if method.name == "commit" and any(op[0] in ("unchanged", "unwritten") for op in args[0]):
             raise ConsistencyError(
-                "a transaction on replicated collections reads documents by id: scans, finds and "
-                "counts are for local ones"
+                "a transaction on replicated collections can read documents only by id. Use "
+                "scan, find and count outside the transaction, or on local collections"
             )
         return self._write(method, collection, args, kwargs)
 
@@ -232,7 +232,7 @@ class ReplicatedBackend(RpcBackend):
             found = collection.find(filter, given.get("sort"), most, fields=())
             ids = [document.id for document in found.documents]
             if not ids and not given.get("upsert"):
-                if method.name in UPDATE_ARGUMENT:  # an invalid update is an error all the same
+                if method.name in UPDATE_ARGUMENT:  # an invalid update raises even without a match
                     update = given[UPDATE_ARGUMENT[method.name]]
                     CompiledUpdate(collection, update, filter, given.get("array_filters")).change()
                 return None if limit is None else 0
@@ -246,7 +246,8 @@ class ReplicatedBackend(RpcBackend):
                 return taken
             if time.monotonic() > end:
                 raise UnavailableError(
-                    f"{method.name} timed out: too many conflicts with concurrent writes",
+                    f"{method.name} timed out: too many conflicts with concurrent writes. No "
+                    "document was changed. Retry the call",
                     "not-applied",
                 )
             few = min(2 * few, FEW_MAX)
@@ -277,8 +278,10 @@ class ReplicatedBackend(RpcBackend):
         return call_encoder(head, self.default, CALL_MAX)
 
     def propose(self, message: bytes, written: list[str]) -> Any:
-        """Append an encoded call to the log, and return its result. written: the collections that
-        it changes."""
+        """Append an encoded call to the Raft log, and return its result.
+
+        `written` names the collections that the call changes.
+        """
         timeout, size = self._config.timeout, self._config.quorum_size
         end = steady_clock() + timeout
         try:

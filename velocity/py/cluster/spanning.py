@@ -1,5 +1,5 @@
-"""SpanningTransaction: a transaction over quorum, strong and eventual collections together, for
-steps that read no eventual documents.
+"""SpanningTransaction: a transaction that spans quorum, strong and eventual collections. It must
+not read eventual documents.
 
 The part that goes through the Raft log is committed first. Once it has taken effect, the node
 writes the rest.
@@ -29,7 +29,8 @@ class SpanningTransaction(Transaction):
         for kind, collection, *_ in others:
             if kind in ("check", "unchanged", "unwritten"):
                 raise ConsistencyError(
-                    f"collection {collection.name!r} is eventual: a transaction only writes there"
+                    f"cannot read eventual collection {collection.name!r} in a transaction, only "
+                    "write to it. Use a quorum or strong collection"
                 )
         for backend, part in groupby(logged + others, lambda op: op[1]._backend):
             backend.apply(part)

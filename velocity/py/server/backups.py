@@ -42,7 +42,9 @@ class BackupStream:
     def _on_progress(self, count: int) -> None:
         self._count = count
         if self._stopped:
-            raise UnavailableError("the client has gone", "not-applied")
+            raise UnavailableError(
+                "the backup was cancelled because its connection was closed", "not-applied"
+            )
 
     def read(self) -> tuple[bytes, int, dict[str, Any] | None]:
         """Return (next bytes, documents so far, summary). At the end the bytes are empty and the

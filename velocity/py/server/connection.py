@@ -42,7 +42,7 @@ class ClientConnection(Channel):
         """
         message = super().receive(most)
         if self._is_stopping() and not self.multiplexed:
-            raise EOFError("the server stops")
+            raise EOFError("the server is shutting down")
         return message
 
     def _receive_some(self, size: int) -> bytes:

@@ -39,11 +39,14 @@ def parse(message: dict[str, Any]) -> WireCall:
     name, collection = message.get("method"), message.get("collection")
     args, kwargs = message.get("args") or [], message.get("kwargs") or {}
     if not isinstance(name, str) or not isinstance(args, list) or not isinstance(kwargs, dict):
-        raise QueryError("a call wants a method, a list of arguments, and a dict of named ones")
+        raise QueryError(
+            "malformed request: method must be a string, args a list and kwargs a dict"
+        )
     method = WIRE_METHODS.get(name)
     if method is None or (method.target is Target.DATABASE) != (collection is None):
         raise QueryError(
-            f"this server knows no call {name[:80]!r}: it may be older than the client"
+            f"the server does not support the method {name[:80]!r}. Upgrade the server if it is "
+            "older than the client"
         )
     return WireCall(method, collection, args, kwargs)
 
@@ -65,7 +68,7 @@ def answer(
         return reply_of(execute(db, parse(decoded(payload)), session))
     except Exception as error:
         if not isinstance(error, (VelocityError, ValueError, TypeError, LookupError)):
-            logger.exception("a call failed in an unexpected way")
+            logger.exception("unexpected error while executing a client's request")
         return reply_of(error, failed=True)
 
 

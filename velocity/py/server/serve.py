@@ -18,30 +18,38 @@ if TYPE_CHECKING:
 def serve(
     db: VelocityDB, *addresses: str, tls: TLSConfig | None = None, insecure: bool = False
 ) -> Server:
-    """Serve an open database to other processes, which call `velocity.connect` with an address.
+    """Serve an open database to other processes, which connect with `velocity.connect`.
 
-    Any client that can reach an address may read and write everything. A Unix socket has the owner
-    and the mode of its directory.
+    The server runs in background threads, so this function returns as soon as it is listening.
+    Every client that can connect may read and write all data. A Unix socket gets the owner and the
+    permissions of its directory.
 
     Args:
-        db: The database. Closing it also closes the server.
-        *addresses: HOST:PORT (port 0 picks a free one) or unix:PATH.
-        tls: Enables mutual TLS on HOST:PORT addresses. Required on non-loopback addresses.
-        insecure: Allows non-loopback addresses without TLS.
+        db: An embedded database that this process owns. Closing it also closes the server.
+        *addresses: One or more addresses to listen on, each `HOST:PORT` or `unix:PATH`. Port 0
+            selects a free port.
+        tls: The certificates for mutual TLS on the `HOST:PORT` addresses. Required for a
+            non-loopback address, unless `insecure` is set.
+        insecure: Allow non-loopback addresses without encryption or authentication.
 
     Returns:
-        The server, which has `addresses` and `close`.
+        The running server. `addresses` lists its addresses, `clients` counts its connections, and
+            `close()` stops it. It is also a context manager.
 
     Raises:
-        ConfigError: An argument is invalid.
-        StorageError: An address is in use.
+        ConfigError: An address is missing, is invalid or requires TLS, or `db` is a client or a
+            cluster node.
+        StorageError: The server cannot listen on an address, for example because it is in use.
     """
     from velocity.py.server.serving import Server  # imported lazily, to speed up startup
 
     if not isinstance(db, VelocityDB) or not isinstance(db._backend, EmbeddedBackend):
-        raise ConfigError("serve: wants a database that is open in this process")
+        raise ConfigError(f"db must be an embedded database that this process owns, got {db!r:.80}")
     if db.config.cluster is not None:
-        raise ConfigError(f"serve: a node serves at {db.config.cluster.listen}, and there only")
+        raise ConfigError(
+            "cannot serve a cluster node on additional addresses. Connect to its listen address, "
+            f"{db.config.cluster.listen}"
+        )
     return Server(db, checked_addresses(addresses, tls, insecure), tls)
 
 
@@ -51,7 +59,9 @@ def checked_addresses(
     """Parse the addresses and check that they may be served. Raises ConfigError."""
     tls_setting(tls)
     if not addresses:
-        raise ConfigError("serve: wants an address, such as 127.0.0.1:7101 or unix:PATH")
+        raise ConfigError(
+            "serve requires at least one address, such as 127.0.0.1:7101 or unix:PATH"
+        )
     parsed = [address_of(each) for each in addresses]
     for address in parsed:
         address.require_tls(tls, insecure)

@@ -26,7 +26,7 @@ from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
-from velocity.py.wire.errors import error_data
+from velocity.py.wire.errors import OUTCOME_TEXT, error_data
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
 from velocity.py.wire.handshake import STOP_NOTICE, check_hello
 from velocity.py.wire.values import encoded
@@ -42,14 +42,22 @@ REGISTRATION = 1.0  # seconds to wait for a thread to start
 def _refusals() -> tuple[bytes, ...]:
     """Return the errors that the core sends itself, ordered as server_refusal (serve/server.h)."""
     texts = (
-        ("what came is no request of VelocityDB", "not-applied"),
-        ("the server has no memory for this: try again later", "unknown"),
+        ("protocol error: the server received an invalid request", "not-applied"),
+        (
+            "the server could not complete the request, probably for lack of memory. "
+            f"{OUTCOME_TEXT['unknown']}",
+            "unknown",
+        ),
     )
     return STOP_NOTICE, *(encoded(error_data(UnavailableError(*each))) for each in texts)
 
 
 class Server:
-    """Serves an open database until the server or the database is closed."""
+    """A running server, which gives other processes access to an open database.
+
+    Call `velocity.serve` to create one. It runs in background threads until the server or the
+    database is closed. As a context manager, it closes at the end of the block.
+    """
 
     def __init__(
         self,
@@ -100,12 +108,15 @@ class Server:
 
     @property
     def addresses(self) -> list[str]:
-        """The server's addresses, in the form that `connect` accepts."""
+        """The addresses that the server listens on, in the form that `velocity.connect` accepts.
+
+        If port 0 was requested, the address has the port that the system chose.
+        """
         return [listener.text for listener in self._listeners]
 
     @property
     def clients(self) -> int:
-        """The number of connected clients."""
+        """The number of open client connections. One client may have several."""
         return int(self._core.counts()[0]) + sum(each.clients for each in self._threaded)
 
     def __repr__(self) -> str:
@@ -123,8 +134,10 @@ class Server:
         self.close()
 
     def close(self) -> None:
-        """Give running requests a few seconds to finish, then close all connections. The database
-        stays open. Idempotent.
+        """Stop the server and close all its connections.
+
+        Running requests get a few seconds to finish. The database stays open. Calling this method
+        again, or in a forked child, has no effect.
         """
         if self._pid != os.getpid() or self not in self._registry:
             return  # a forked child does not own the server

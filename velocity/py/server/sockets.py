@@ -15,9 +15,10 @@ import stat
 from velocity._core.errors import StorageError
 from velocity.py.runtime.files import retry_interrupted
 from velocity.py.runtime.forks import closed_on_fork
-from velocity.py.wire.addresses import Address, reachable
+from velocity.py.wire.addresses import Address, host_and_port, reachable
 
 BACKLOG = 512  # connections that wait to be accepted
+IN_USE = "the address is already in use. Stop the server that uses it, or choose another address"
 
 
 class Listener:
@@ -32,14 +33,13 @@ class Listener:
         except OSError as error:
             reason = error.strerror or str(error)
             if error.errno == errno.EADDRINUSE:
-                reason = "another process listens there"
-            raise StorageError(error.errno, f"{address.text}: cannot be served: {reason}") from None
+                reason = IN_USE
+            raise StorageError(error.errno, f"cannot listen on {address.text}: {reason}") from None
         self._path = address.path and os.path.abspath(address.path)
         self._file = self._file_id() if self._path else None
         self.text = address.text  # the address for clients
         if not self._path:
-            host, port = self.socket.getsockname()[:2]
-            self.text = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+            self.text = host_and_port(self.socket.getsockname())
 
     def _file_id(self) -> tuple[int, int]:
         with reachable(str(self._path)) as usable:
@@ -93,7 +93,11 @@ def _check_unused(path: str, usable: str) -> None:
     """Raise StorageError unless the path is free or is a socket without a listener."""
     try:
         if not stat.S_ISSOCK(retry_interrupted(os.lstat, usable).st_mode):
-            raise StorageError(errno.EEXIST, f"unix:{path}: there is a file of that name already")
+            raise StorageError(
+                errno.EEXIST,
+                f"cannot listen on unix:{path}: the path exists and is not a socket. Choose "
+                "another path",
+            )
     except FileNotFoundError:
         return
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
@@ -104,7 +108,7 @@ def _check_unused(path: str, usable: str) -> None:
             return
         except OSError:
             pass  # a listener exists but is busy
-    raise StorageError(errno.EADDRINUSE, f"unix:{path}: another process listens there")
+    raise StorageError(errno.EADDRINUSE, f"cannot listen on unix:{path}: {IN_USE}")
 
 
 def _copy_permissions(path: str, directory: str) -> None:

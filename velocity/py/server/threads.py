@@ -11,7 +11,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterable
-from typing import Protocol
+from typing import Any, Protocol
 
 from velocity._core.engine import FastPathHandler
 from velocity.py.api.database import VelocityDB
@@ -23,6 +23,7 @@ from velocity.py.server.connection import ClientConnection
 from velocity.py.server.dispatch import Execute, answer, answer_documents, execute
 from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
+from velocity.py.wire.addresses import host_and_port
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
     APPLY,
@@ -52,6 +53,11 @@ def join_with_grace(threads: Iterable[threading.Thread | BackgroundThread]) -> N
     end = time.monotonic() + GRACE
     for thread in threads:
         thread.join(max(0, end - time.monotonic()))
+
+
+def _describe_origin(address: Any) -> str:
+    """Format the remote address of an accepted connection for log output."""
+    return host_and_port(address) if isinstance(address, tuple) else "a local process"
 
 
 class RequestBatcher(Protocol):
@@ -141,11 +147,15 @@ class ThreadServer:
     def _accept(self) -> None:
         while not self._closed:
             try:
-                connection = closed_on_fork(self._listener.accept()[0])
+                connection, origin = self._listener.accept()
+                connection = closed_on_fork(connection)
             except OSError:
                 continue
             thread = threading.Thread(
-                target=self._serve, args=(connection,), name="velocity-connection", daemon=True
+                target=self._serve,
+                args=(connection, _describe_origin(origin)),
+                name="velocity-connection",
+                daemon=True,
             )
             with self._lock:
                 if self._closed or len(self._connections) == CONNECTIONS_MAX:
@@ -154,7 +164,7 @@ class ThreadServer:
                 self._connections[connection] = thread
                 thread.start()
 
-    def _serve(self, connection: socket.socket) -> None:
+    def _serve(self, connection: socket.socket, origin: str) -> None:
         session = Session()
         try:
             connection.settimeout(self._stall_timeout)
@@ -165,7 +175,7 @@ class ThreadServer:
                 secured = self._tls.wrap_socket(connection.dup(), server_side=True)
             with contextlib.closing(ClientConnection(secured, self._must_close)) as channel:
                 try:
-                    self._handle_connection(channel, session)
+                    self._handle_connection(channel, session, origin)
                 finally:
                     with self._lock:
                         self._multiplexed.discard(channel)
@@ -176,14 +186,14 @@ class ThreadServer:
             pass  # the client has disconnected
         except OSError as error:
             if not isinstance(error, ConnectionError):
-                logger.warning("a connection was ended: %s", error)
+                logger.warning("closed the connection from %s: %s", origin, error)
         finally:
             session.close()
             with self._lock:
                 self._peer_threads.discard(self._connections.pop(connection))
             connection.close()
 
-    def _handle_connection(self, channel: ClientConnection, session: Session) -> None:
+    def _handle_connection(self, channel: ClientConnection, session: Session, origin: str) -> None:
         request = 0
         try:
             request, kind, payload = channel.receive(HELLO_MAX)
@@ -195,7 +205,7 @@ class ThreadServer:
                 self._peers(channel, payload)
                 return
             if kind != HELLO:
-                raise FrameError("a connection begins with HELLO")
+                raise FrameError(f"protocol error: the first frame must be HELLO, got kind {kind}")
             check_hello(payload)
             gathers = self._batcher is not None and channel.plain
             about = welcome(self._db, gathers=gathers, gathers_reads=gathers)
@@ -209,9 +219,11 @@ class ThreadServer:
                 elif kind == CALL:
                     self._handle_call(channel, request, payload, session)
                 else:
-                    raise FrameError(f"this server knows no frame of kind {kind}")
+                    raise FrameError(
+                        f"protocol error: the server does not accept frames of kind {kind}"
+                    )
         except FrameError as error:
-            logger.warning("a connection was refused: %s", error)
+            logger.warning("rejected the connection from %s: %s", origin, error)
             channel.send(request, ERROR, encoded(error_data(error)))
 
     def _handle_call(

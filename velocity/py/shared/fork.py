@@ -1,4 +1,4 @@
-"""The owner's backend, and what becomes of it in a forked child.
+"""The owner's backend, and its replacement in a forked child.
 
 The child keeps the program's handles, but the engine belongs to the parent. So its calls go to the
 parent over a connection, like those of any other process. This also covers methods that were bound
@@ -69,7 +69,10 @@ class OwnerBackend(EmbeddedBackend):
         return self.client() or self
 
     def client(self) -> SharedBackend | None:
-        """In a child, the backend that takes this one's place, unless it was closed."""
+        """Return the backend that replaces this one in a forked child, or None.
+
+        There is none in the parent, or if this backend was closed before one was needed.
+        """
         if self._pid == os.getpid():
             return None
         detect_fork()

@@ -29,6 +29,7 @@ from velocity.py.shared.owner import Service, own, socket_of
 from velocity.py.wire.addresses import Address
 
 PAUSE = 0.01  # seconds between attempts to reach an owner
+OWNER_UNREACHABLE = "That process did not open it with share=True, or is not responding"
 
 
 def anchored(config: Config) -> Config:
@@ -62,8 +63,9 @@ class SharedPool(Pool):
         if theirs != ours:
             connection.close()
             raise ConfigError(
-                f"{self._config.data_dir}: is shared with storage_mode={theirs!r}, not {ours!r}: "
-                "use the same settings in all processes"
+                f"{self._config.data_dir}: storage_mode must be {theirs!r}, as in the process "
+                f"that owns the data directory, got {ours!r}. Use the same settings in every "
+                "process"
             )
         return connection
 
@@ -97,11 +99,14 @@ class SharedPool(Pool):
                 if self._become_owner():
                     end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery
                     continue
-                cause = f"{self.directory}: this process owns the database"
+                cause = (
+                    f"{self.directory}: this process owns the data directory, but its server is "
+                    "not responding"
+                )
             except DatabaseLockedError as error:
-                cause = str(error)
+                cause = f"{error}. {OWNER_UNREACHABLE}"
             if time.monotonic() >= end:
-                raise UnavailableError(f"{cause}, and does not answer", "not-applied")
+                raise UnavailableError(cause, "not-applied")
             time.sleep(PAUSE)
         return connection
 

@@ -9,7 +9,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.fork import OwnerBackend
-from velocity.py.shared.guest import PAUSE, SharedBackend, SharedPool, anchored
+from velocity.py.shared.guest import OWNER_UNREACHABLE, PAUSE, SharedBackend, SharedPool, anchored
 
 
 def open_shared(config: Config) -> Backend:
@@ -27,7 +27,5 @@ def open_shared(config: Config) -> Backend:
             pool.keep(connection)
             return SharedBackend(config, pool)
         if time.monotonic() >= end:
-            raise DatabaseLockedError(
-                f"{locked}. That process does not share it, or is not responding", locked.pid
-            )
+            raise DatabaseLockedError(f"{locked}. {OWNER_UNREACHABLE}", locked.pid)
         time.sleep(PAUSE)

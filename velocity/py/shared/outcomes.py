@@ -100,7 +100,7 @@ def create_marks(directory: str, instance: bytes, recovered: int) -> memoryview 
         if error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise StorageError(
                 error.errno,
-                f"{path}: cannot be created and mapped: {error.strerror}. share=True requires a "
+                f"{path}: cannot create and map the file: {error.strerror}. share=True requires a "
                 "writable local file system that supports shared mappings",
             ) from None
         logger.warning(

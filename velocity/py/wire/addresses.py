@@ -8,7 +8,7 @@ import socket
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
 
@@ -42,8 +42,8 @@ class Address(NamedTuple):
         """Raise ConfigError for a non-loopback address without TLS, unless `insecure` is set."""
         if not (self.is_local or tls or insecure):
             raise ConfigError(
-                f"{self.text}: is beyond this machine, so it needs tls=TLSConfig(...); "
-                "insecure=True does without, and everybody on the way can read and change all"
+                f"{self.text} is not a loopback address and requires tls=TLSConfig(...). "
+                "insecure=True disables encryption and authentication"
             )
 
     @property
@@ -56,11 +56,11 @@ class Address(NamedTuple):
 def address_of(text: str) -> Address:
     """Parse an address. Raises ConfigError if it is invalid."""
     if not isinstance(text, str):
-        raise ConfigError(f"address: wants a str, not {type(text).__name__}")
+        raise ConfigError(f"address must be a string, got {type(text).__name__}")
     if text.startswith(UNIX):
         path = text.removeprefix(UNIX)
         if not path or "\0" in path:
-            raise ConfigError(f"address {text!r}: the path of a socket follows unix:")
+            raise ConfigError(f"address must have a valid socket path after unix:, got {text!r}")
         return Address(text, path)
     host, colon, port = text.rpartition(":")
     if host.startswith("[") and host.endswith("]"):
@@ -69,9 +69,15 @@ def address_of(text: str) -> Address:
         colon = ""
     if not colon or not host or not (port.isascii() and port.isdigit()) or int(port) > 65535:
         raise ConfigError(
-            f"address {text!r}: allowed are HOST:PORT, such as 127.0.0.1:7101, and unix:PATH"
+            f"address must be HOST:PORT (such as 127.0.0.1:7101) or unix:PATH, got {text!r}"
         )
     return Address(text, None, host, int(port))
+
+
+def host_and_port(address: tuple[Any, ...]) -> str:
+    """Format the address of a TCP socket as HOST:PORT or [IPV6]:PORT."""
+    host, port = address[:2]
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 @contextmanager
@@ -83,8 +89,8 @@ def reachable(path: str) -> Iterator[str]:
     directory, name = os.path.split(path)
     if sys.platform != "linux" or len(os.fsencode(name)) > PATH_MAX - 24:
         raise ConfigError(
-            f"unix:{path}: is too long for a socket ({len(os.fsencode(path))} bytes, at most "
-            f"{PATH_MAX}): use a shorter path"
+            f"unix:{path}: socket path must be at most {PATH_MAX} bytes, got "
+            f"{len(os.fsencode(path))}. Use a shorter path"
         )
     held = os.open(directory or ".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

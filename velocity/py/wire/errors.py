@@ -19,6 +19,12 @@ _KNOWN: dict[str, type[Exception]] = {
     if isinstance(kind, type) and issubclass(kind, Exception)
 }
 
+# The sentence that states the `outcome` of an UnavailableError.
+OUTCOME_TEXT = {
+    "not-applied": "The request had no effect",
+    "unknown": "The request may or may not have been applied, so check before you retry it",
+}
+
 
 def error_data(error: Exception) -> dict[str, Any]:
     """Serialize an error. An unknown class is replaced by its nearest known base class."""

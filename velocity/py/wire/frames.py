@@ -108,7 +108,10 @@ class Channel:
             next_request, next_kind, flags, payload = self._frame(most)
             size += len(payload)
             if (next_request, next_kind) != (request, kind) or size > most:
-                raise FrameError("pieces of a message that do not go together, or too many")
+                raise FrameError(
+                    f"protocol error: the fragments of a message do not match, or exceed {most} "
+                    "bytes"
+                )
             fragments.append(payload)
         return Message(request, kind, b"".join(fragments))
 
@@ -127,7 +130,10 @@ class Channel:
             or flags & ~MORE
             or zero
         ):
-            raise FrameError("what came is no frame of VelocityDB")
+            raise FrameError(
+                "protocol error: invalid frame header. Check that both sides are VelocityDB, and "
+                "that both or neither use TLS"
+            )
         end = HEADER.size - HEADER_TAIL + size
         if len(buffer) < end:
             self._fill(end)
@@ -145,7 +151,7 @@ class Channel:
     def _receive_some(self, size: int) -> bytes:
         more = self.socket.recv(size)
         if not more:
-            raise EOFError("the connection has ended")
+            raise EOFError("connection closed by the peer")
         return more
 
     def close(self) -> None:

@@ -14,6 +14,8 @@ _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the cli
 WELCOME_HEAD = struct.Struct("<HH")  # protocol version, zero
 
 HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepted
+# This text is part of the protocol and must not change. Clients of every release compare it, to
+# recognize a request that was not executed and can be resent.
 STOPS = "the server stops: connect again, or to another"
 STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
 
@@ -26,12 +28,12 @@ def hello(name: bytes) -> bytes:
 def check_hello(payload: bytes) -> None:
     """Raise FrameError if the client is invalid or incompatible."""
     if len(payload) < _HELLO.size or not payload.startswith(MAGIC):
-        raise FrameError("what came is not from a client of VelocityDB")
+        raise FrameError("invalid handshake: the peer is not a VelocityDB client")
     _, lowest, highest, _ = _HELLO.unpack_from(payload)
     if not lowest <= PROTOCOL <= highest:
         raise FrameError(
-            f"the client speaks protocols {lowest} to {highest}, this server {PROTOCOL}: "
-            "use releases nearer to each other"
+            f"the client supports wire protocol versions {lowest} to {highest}, but the server "
+            f"requires version {PROTOCOL}. Upgrade whichever has the older release"
         )
 
 
@@ -42,13 +44,13 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
     FrameError if it is invalid or incompatible.
     """
     refused = kind == ERROR
-    invalid = FrameError("what answers there is no server of VelocityDB")
+    invalid = FrameError("invalid handshake: the peer is not a VelocityDB server")
     if not refused and (kind != WELCOME or len(payload) < WELCOME_HEAD.size):
         raise invalid
     if not refused and (chosen := WELCOME_HEAD.unpack_from(payload)[0]) != PROTOCOL:
         raise FrameError(
-            f"the server speaks protocol {chosen}, this client {PROTOCOL}: "
-            "use releases nearer to each other"
+            f"the server uses wire protocol version {chosen}, but the client requires version "
+            f"{PROTOCOL}. Upgrade whichever has the older release"
         )
     try:
         about = decoded(payload if refused else payload[WELCOME_HEAD.size :])
@@ -58,5 +60,5 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
         raise invalid
     if refused:
         error = error_of(about)
-        raise EOFError("the server stops") if str(error) == STOPS else error
+        raise EOFError("the server is shutting down") if str(error) == STOPS else error
     return about

@@ -46,12 +46,8 @@ from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 
-_MISSING_TYPES = {
-    "NaTType",
-    "NAType",
-    "datetime64",
-    "MaskedConstant",
-}  # other libraries' missing values
+# The types of other libraries' missing values.
+_MISSING_TYPES = {"NaTType", "NAType", "datetime64", "MaskedConstant"}
 _ONE_FIELD = b"\1\0\0"  # the start of a message with one unnamed field
 CHUNK_SIZE = 8 << 20  # bytes; values longer than a document are split into chunks
 
@@ -147,9 +143,8 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     converted = plain(value, default)
     if converted is not value:
         return ["value", converted]
-    if (
-        kind.__name__ in _MISSING_TYPES
-    ):  # not as its base type: the core has a specific error for it
+    # Not sent as its base type, because the core has a specific error for it.
+    if kind.__name__ in _MISSING_TYPES:
         return ["foreign", kind.__name__, str(value), None]
     if isinstance(value, Mapping):
         return ["object", [[name, item] for name, item in value.items()]]
@@ -230,7 +225,7 @@ def _unmark(what: Any) -> Any:
 def _make_document(id: str, own: Any, version: int, times: list[int], read: Any) -> Document:
     """Rebuild a document like one read locally: modifying `fields` does not affect its mapping."""
     if not isinstance(own, dict) or not isinstance(read, (dict, type(None))):
-        raise ValueError("malformed message: a document without fields")
+        raise ValueError("malformed message: a document's fields must be a dict")
     return _copied(id, own, version, times, copied(own) if read is None else read)
 
 
@@ -248,7 +243,7 @@ def _make_object(items: list[Any]) -> dict[Any, Any]:
     """Build a dict. Distinct keys of a str subclass may have become equal strings."""
     made = dict(items)
     if len(made) < len(items):
-        raise SchemaError("an object has a field twice")
+        raise SchemaError("duplicate field name in a dict")
     return made
 
 

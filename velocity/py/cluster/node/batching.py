@@ -40,9 +40,8 @@ class RequestBatcher:
     ) -> None:
         self._needs_extra_acks = needs_extra_acks
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
-        self._handles: dict[
-            str, DirectCollection
-        ] = {}  # the replica's handles of replicated collections
+        # The replica's handles of replicated collections.
+        self._handles: dict[str, DirectCollection] = {}
 
     def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
         if len(payload) > CALL_MAX or is_merge(payload):

@@ -44,8 +44,9 @@ def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> No
         return
     if own and theirs and own != theirs:
         raise ConfigError(
-            f"cluster: join: {address} is of another cluster than this node's directory: use a new "
-            "directory to join that one, or name a member of this node's own"
+            f"join address {address} belongs to a different cluster than the data directory of "
+            f"node {node.name!r}. Use a new data directory to join that cluster, or the address "
+            "of a member of this node's cluster"
         )
 
 
@@ -64,9 +65,9 @@ def _catch_up(node: Node, timeout: float) -> None:
             connected = node.peers.any_alive() and node.transport.any_connected()
             if not connected and now - progressed_at > timeout:
                 raise UnavailableError(
-                    f"node {node.name!r} is in the cluster, but does not get what the others have: "
-                    f"they must reach it at {node.peers.info['address']}, and it them"
-                    f"{node.transport.describe_errors()}",
+                    f"node {node.name!r} was added to the cluster but cannot catch "
+                    f"up{node.transport.describe_errors()}. Check that it can reach the other "
+                    f"nodes, and that they can reach it at {node.peers.info['address']}",
                     error.outcome,
                 ) from None
             if now - progressed_at > STALL_TIMEOUT:

@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity._core.errors import ConfigError, CorruptionError
 from velocity.py.api.database import VelocityDB
-from velocity.py.cluster.raft.log import LogEntry, PersistentState
+from velocity.py.cluster.raft.log import REPLACE_NODE, LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
@@ -54,10 +54,14 @@ class EngineLogStore:
         self.number: int = base["number"]
         if base["left"] or base["node"] != node:
             self.close()
-            reason = "which has left its cluster" if base["left"] else f"not to {node!r}"
+            reason = (
+                "which has left its cluster. Join with a new node id and a new data directory"
+                if base["left"]
+                else f"not to {node!r}. Correct node_id, or give this node its own data directory"
+            )
             raise ConfigError(
-                f"{os.path.dirname(path)}: belongs to node {base['node']!r}, {reason}: give this "
-                "node a directory of its own"
+                f"{os.path.dirname(path)}: the data directory belongs to node {base['node']!r}, "
+                f"{reason}"
             )
 
     def close(self) -> None:
@@ -75,7 +79,9 @@ class EngineLogStore:
             entries.append(LogEntry(document["data"], int(document.id[1:], 16), document["term"]))
             if entries[-1].log_index != entries[-2].log_index + 1:
                 path, missing = self._db.config.data_dir, entries[-2].log_index + 1
-                raise CorruptionError(f"{path}: entry {missing} of the replicated log is missing")
+                raise CorruptionError(
+                    f"{path}: entry {missing} of the Raft log is missing. {REPLACE_NODE}"
+                )
         self._first, self._last = entries[0].log_index, entries[-1].log_index
         return PersistentState(
             base["term"], base["vote"], entries, Members.from_dict(base["members"])

@@ -26,6 +26,7 @@ from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
+from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
 from velocity.py.wire.values import encoded
 
@@ -252,7 +253,8 @@ class Node:
     def _error_for(self, outcome: str) -> VelocityError:
         """Return the error for a call that failed with this outcome."""
         if self._stopped is not None and not (self.left or self.failure):
-            return DatabaseClosedError(self._stopped)
+            in_flight = f". {OUTCOME_TEXT[outcome]}" if outcome == "unknown" else ""
+            return DatabaseClosedError(self._stopped + in_flight)
         return self.unavailable(outcome)
 
     def read_barrier(self, timeout: float, document: Any = None) -> None:
@@ -272,8 +274,10 @@ class Node:
             self._wait_for_barrier(count, timeout)
         except UnavailableError:
             raise UnavailableError(
-                f"node {self.name!r}: a majority has the write, but not the {count} nodes that "
-                f"quorum_size asks for{self.transport.describe_errors()}",
+                f"node {self.name!r}: the write is committed on a majority, but fewer than "
+                f"quorum_size={count} nodes acknowledged it in "
+                f"time{self.transport.describe_errors()}. Restore the missing nodes, or lower "
+                "quorum_size",
                 "unknown",
             ) from None
 
@@ -292,16 +296,21 @@ class Node:
             raise DatabaseClosedError(self._stopped)
 
     def unavailable(self, outcome: str) -> UnavailableError:
+        """Return the error for a call that the cluster could not complete."""
+        kind = NodeFailedError if self.failure else UnavailableError
+        return kind(f"{self.describe_outage()}. {OUTCOME_TEXT[outcome]}", outcome)
+
+    def describe_outage(self) -> str:
+        """Return why this node cannot complete calls, and the remedy."""
         if self.failure:
-            return NodeFailedError(self.failure, outcome)
-        leader, voters = self.leader, self.members.voters
-        reason = f"the leader {leader!r} does not answer" if leader else "there is no leader"
+            return self.failure
         if self.left:
-            return UnavailableError(f"node {self.name!r} has left its cluster", outcome)
-        return UnavailableError(
-            f"node {self.name!r}: {reason}: a majority of {', '.join(voters)} must run and "
-            f"reach each other{self.transport.describe_errors()}",
-            outcome,
+            return f"node {self.name!r} has left its cluster. Connect to a current member"
+        leader, voters = self.leader, ", ".join(self.members.voters) or "not known yet"
+        reason = f"no reply from the leader {leader!r}" if leader else "the cluster has no leader"
+        return (
+            f"node {self.name!r}: {reason}{self.transport.describe_errors()}. A majority of the "
+            f"voters ({voters}) must be running and able to reach each other"
         )
 
     # --- driving Raft: on the driver thread, or on a thread that delivers a message ---
@@ -377,8 +386,10 @@ class Node:
                 self._update_peers()
             self._compact_log()
         except Exception as error:
-            logger.exception("node %s stops", self.name)
-            self.failure = f"node {self.name!r} has stopped: {error}"
+            logger.exception("node %s is stopping because of an error", self.name)
+            self.failure = (
+                f"node {self.name!r} has stopped: {error}. Fix the cause and restart the node"
+            )
             self._stop(self.failure)
 
     def _compact_log(self) -> None:
@@ -399,7 +410,9 @@ class Node:
         """Handle the removal of this node from the cluster."""
         if self.left:
             return
-        logger.warning("node %s has left its cluster", self.name)
+        logger.warning(
+            "node %s has left its cluster and no longer serves replicated collections", self.name
+        )
         self._consensus.read_index.revoke_lease()
         self._log_store.mark_left()
         self.left = True

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity.py.cluster.node.transport import PeerRejectedError
+from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.versions import common_version, describe_range, supported_versions
 from velocity.py.config.cluster import ClusterConfig, Member
@@ -61,17 +62,19 @@ class Peers:
         Raises PeerRejectedError if they have none in common.
         """
         if not _is_range(info.get("speaks")):
-            raise PeerRejectedError("a node says which versions it speaks")
+            raise PeerRejectedError(
+                f"invalid handshake: node {name!r} did not report its protocol versions"
+            )
         members = self._committed()
         log_version = members.version if members.all else None
         found = common_version(info, log_version)
         if found is None:
             oldest, newest = [log_version] * 2 if log_version else supported_versions()
-            older = f"node {name!r}" if info["speaks"][1] < oldest else "the others first"
+            older = f"node {name!r}" if info["speaks"][1] < oldest else "the other nodes first"
             raise PeerRejectedError(
-                f"node {name!r} speaks {describe_range(*info['speaks'])} of what nodes say to "
-                f"each other, and the cluster of node {self.name!r} "
-                f"{describe_range(oldest, newest)}: upgrade {older}"
+                f"node {name!r} supports cluster protocol {describe_range(*info['speaks'])}, but "
+                f"the cluster of node {self.name!r} requires {describe_range(oldest, newest)}. "
+                f"Upgrade {older}"
             )
         return found
 
@@ -82,32 +85,41 @@ class Peers:
         """
         members, name = self._committed(), str(hello.get("from"))
         if hello.get("to") != self.name:
-            raise PeerRejectedError(f"this is node {self.name!r}, not {hello.get('to')!r}")
+            raise PeerRejectedError(
+                f"the address of node {hello.get('to')!r} belongs to node {self.name!r}. Check "
+                f"the peer addresses of node {name!r}"
+            )
         info = hello.get("about")
         if not isinstance(info, dict) or not isinstance(info.get("address"), str):
-            raise PeerRejectedError("a node says where it is")
+            raise PeerRejectedError(f"invalid handshake: node {name!r} did not report its address")
         version = self.negotiate_version(name, info)
         if not newest.all:  # this node is about to join
             return version
         if members.cluster and hello.get("cluster") not in (0, members.cluster):
-            raise PeerRejectedError(f"node {self.name!r} is of another cluster")
+            raise PeerRejectedError(
+                f"nodes {self.name!r} and {name!r} belong to different clusters. Check their "
+                "addresses and data directories"
+            )
         if name in members.left:
             raise PeerRejectedError(f"node {name!r} has left the cluster", left=True)
         is_member = name in newest.all + members.all
         if not is_member and (not members.cluster or hello.get("cluster") != members.cluster):
-            raise PeerRejectedError(f"{name!r} is no node of this cluster: it has to join")
+            raise PeerRejectedError(
+                f"node {name!r} is not a member of the cluster of node {self.name!r}. Start it "
+                "with a join address and a new data directory"
+            )
         names = sorted(members.all)
         if not members.cluster and hello.get("names") and hello["names"] != names:
             raise PeerRejectedError(
-                f"node {self.name!r} names the nodes {', '.join(names)}: in a cluster that begins "
-                "all must name the same"
+                f"nodes {self.name!r} and {name!r} list different initial members: {self.name!r} "
+                f"lists {', '.join(names)}. All initial members must list the same nodes"
             )
         known = {each.info.get(name, {}).get("directory") for each in (members, newest)}
         known |= {self._directories.get(name), None, info.get("directory")}
         if len(known) > 2:
             raise PeerRejectedError(
-                f"node {name!r} has lost the directory that it confirmed writes with: remove it "
-                "from the cluster, and let it join under another name"
+                f"node {name!r} no longer has the data directory with the writes that it "
+                f"acknowledged. {REPLACE_NODE}"
             )
         self._addresses[name] = info["address"]
         self._directories[name] = info.get("directory")

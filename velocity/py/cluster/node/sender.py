@@ -50,7 +50,11 @@ class Sender:
         except DatabaseClosedError:
             pass  # the node has stopped and reports the reason itself
         except Exception:
-            logger.exception("node %s: eventual writes stay here", self._node.name)
+            logger.exception(
+                "node %s has stopped replicating its writes to eventual collections because of "
+                "an error. Restart the node to send them",
+                self._node.name,
+            )
 
     def _poll(self) -> None:
         self._outbox.wait(PERIOD_MAX)

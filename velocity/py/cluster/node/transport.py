@@ -79,12 +79,14 @@ class Transport:
     def error_for(self, peer: str) -> str | None:
         """Return why a peer is not connected, or None if it is."""
         connection = self._connections.get(peer)
-        return "its address is not known" if connection is None else connection.error
+        return "address unknown" if connection is None else connection.error
 
     def describe_errors(self) -> str:
         """Describe all unreachable peers, as a suffix for an error message."""
         errors = {peer: connection.error for peer, connection in list(self._connections.items())}
-        found = [f"{peer}: {error}" for peer, error in sorted(errors.items()) if error]
+        found = [
+            f"no connection to {peer}: {error}" for peer, error in sorted(errors.items()) if error
+        ]
         return f" ({'; '.join(found)})" if found else ""
 
     def any_connected(self) -> bool:
@@ -123,7 +125,7 @@ class _PeerConnection:
 
     def __init__(self, transport: Transport, peer: str, address: str) -> None:
         self._transport, self.peer, self.address = transport, peer, address_of(address)
-        self.error: str | None = "it has not answered yet"
+        self.error: str | None = "no response yet"
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
         self._send_lock = threading.Lock()  # guards the following attributes
         self._channel: Channel | None = None
@@ -229,11 +231,13 @@ def serve_peer(
     while True:
         _, kind, payload = channel.receive()
         if kind != PEER:
-            raise FrameError(f"a node sends no frame of kind {kind}")
+            raise FrameError(
+                f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
+            )
         try:
             receive(peer, CODECS[version].unpack(payload))
         except ValueError as error:
-            raise FrameError(str(error)) from None
+            raise FrameError(f"invalid message from node {peer!r}: {error}") from None
 
 
 def _check_certificate(channel: Channel, peer: str) -> None:
@@ -242,4 +246,7 @@ def _check_certificate(channel: Channel, peer: str) -> None:
     subject = [pair for part in certificate.get("subject", ()) for pair in part]
     names = [value for key, value in subject if key == "commonName"]
     if names and peer not in names:
-        raise PeerRejectedError(f"the certificate of {names[0]!r} does not speak for node {peer!r}")
+        raise PeerRejectedError(
+            f"the common name in the certificate of node {peer!r} must be its node id, got "
+            f"{names[0]!r}"
+        )

@@ -188,7 +188,9 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         applied.
         """
         if len(data) >= ENTRY_MAX:
-            raise ValueError(f"an entry has less than {ENTRY_MAX} bytes")
+            raise ValueError(
+                f"a Raft log entry must be smaller than {ENTRY_MAX} bytes, got {len(data)}"
+            )
         if not self.accepts_proposals:
             return False
         if self.is_leader:

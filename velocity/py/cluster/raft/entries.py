@@ -33,8 +33,10 @@ def pack(batch: CallBatch) -> bytes:
 def unpack(data: bytes) -> CallBatch:
     """Decode a batch. Raises CorruptionError if it is malformed or has a newer format."""
     if data[7:8] >= b"\x80":
-        raise CorruptionError("a newer release wrote the replicated log: upgrade this node")
+        raise CorruptionError(
+            "the Raft log has an entry in the format of a newer release. Upgrade this node"
+        )
     calls = sized_split(data, _HEAD.size)
     if calls is None:
-        raise CorruptionError("an entry of the replicated log is not whole")
+        raise CorruptionError("the Raft log has a truncated or malformed entry")
     return CallBatch._make((*_HEAD.unpack_from(data), calls))

@@ -12,6 +12,11 @@ from typing import Any, NamedTuple, Protocol
 from velocity._core.errors import CorruptionError
 from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
 
+# The remedy for a node that has lost data.
+REPLACE_NODE = (
+    "Remove the node from the cluster, then let it join with a new node id and a new data directory"
+)
+
 
 class LogEntry(NamedTuple):
     """One entry of the Raft log."""
@@ -131,8 +136,8 @@ class RaftLog:
         """Reset the log to the last applied entry if it lacks that entry or conflicts with it."""
         if index < self.first_index:
             raise CorruptionError(
-                f"the replicated log begins behind entry {self.first_index}, but the documents "
-                f"stand at {index}: remove this node from the cluster and let it join anew"
+                f"the Raft log starts after entry {self.first_index}, but this node has applied "
+                f"entries only up to {index}. {REPLACE_NODE}"
             )
         if index > self.last_index or self.term_at(index) != term:
             entry = LogEntry(b"", index, term)
@@ -154,7 +159,9 @@ class RaftLog:
     def deleteEntriesFrom(self, position: int) -> None:
         index = self.first_index + position
         if index <= self.commit_index:
-            raise CorruptionError(f"entry {index} of the replicated log is committed and must stay")
+            raise CorruptionError(
+                f"cannot truncate the Raft log at entry {index}, which is already committed"
+            )
         self.synced = False
         self.store.truncate_from(index)
         self.size -= _size_of(self.entries[position:])

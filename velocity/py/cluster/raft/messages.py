@@ -75,22 +75,25 @@ def unpack(payload: bytes) -> Message:
     message = decoded(payload)
     schema = _SCHEMAS.get(str(message.get("type")))
     if schema is None:
-        raise ValueError(f"a message of unknown type {message.get('type')!r:.80}")
+        raise ValueError(f"unknown message type {message.get('type')!r:.80}")
     for name, kind in schema.items():
         if type(message.get(name)) is not kind:
-            raise ValueError(f"{message['type']}: {name} is no {kind.__name__}")
+            raise ValueError(
+                f"{message['type']}: {name} must be of type {kind.__name__}, got "
+                f"{type(message.get(name)).__name__}"
+            )
     if not isinstance(message.get("time", 0), int):  # older releases send no time
-        raise ValueError(f"{message['type']}: time is no int")
+        raise ValueError(f"{message['type']}: time must be an integer")
     for name in ("echo", "last", "at"):
         if name in schema and not _is_pair(message[name]):
-            raise ValueError(f"{message['type']}: {name} is no pair of numbers")
+            raise ValueError(f"{message['type']}: {name} must be a pair of numbers")
     if message["type"] == "append_entries":
         message["entries"] = [*map(_checked_entry, message["entries"])]
     if message["type"] == "ends":
         end = message["end"]
         names = end.get("voters")
         if not _is_pair(end.get("last")) or not isinstance(names, list):
-            raise ValueError("ends: wants the end of a log and names")
+            raise ValueError("ends: end must have a log position and a list of voters")
     return message
 
 
@@ -105,6 +108,6 @@ def _is_pair(value: Any) -> bool:
 
 def _checked_entry(entry: Any) -> tuple[bytes, int, int]:
     if not isinstance(entry, list) or [*map(type, entry)] != [bytes, int, int]:
-        raise ValueError("append_entries: wants rows of bytes, an index and a term")
+        raise ValueError("append_entries: each entry must be a list of bytes, an index and a term")
     command, index, term = entry
     return command, index, term

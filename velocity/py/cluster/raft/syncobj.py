@@ -32,8 +32,8 @@ def _private_copy() -> Any:
     with open(found.origin, "rb") as source:
         if hashlib.sha256(source.read()).hexdigest() != SOURCE_SHA256:
             raise ConfigError(
-                f"a cluster works with pysyncobj {VERSION} only, which it was proved with: "
-                f"pip install pysyncobj=={VERSION}"
+                f"a cluster requires an unmodified pysyncobj {VERSION}, the only version that it "
+                f"is tested with. Run pip install pysyncobj=={VERSION}"
             )
     # Its relative imports require a name inside the package.
     spec = importlib.util.spec_from_file_location("pysyncobj._of_velocity", found.origin)

@@ -57,7 +57,7 @@ def check_version(version: int) -> None:
     """Raise ConfigError if this release does not support the version of the cluster's log."""
     if version not in CODECS:
         raise ConfigError(
-            f"the nodes of this cluster speak version {version} to each other, and this release "
-            f"{describe_range(*supported_versions())}: start the node with the release that the "
-            "others have"
+            f"the cluster uses protocol version {version}, but this release supports only "
+            f"{describe_range(*supported_versions())}. Start this node with the same release as "
+            "the other nodes"
         )

@@ -17,6 +17,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import set_schema
 from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -42,7 +43,7 @@ NEVER: Clock = (0, "")
 
 
 def clock_of(document: Document | None, record: Document | None, name: str) -> Clock:
-    """The clock of the last write or deletion of a document. name: of this node."""
+    """Return the clock of the last write or deletion of a document. `name` is this node."""
     if record is not None and (document is None or record._stamp > document._stamp):
         return record.get("clock", record._stamp), record["node"]
     return NEVER if document is None else (document._stamp, name)
@@ -82,7 +83,7 @@ class EventualCollection(DirectCollection):
         if name not in self._backend.numbers:  # only the log creates collections on all nodes
             raise ConsistencyError(
                 f"the output of eventual collection {self.name!r} must be an existing eventual "
-                f"collection, got {name!r}"
+                f"collection, got {name!r}{did_you_mean(name, list(self._backend.numbers))}"
             )
 
 
@@ -102,8 +103,9 @@ class EventualBackend(EmbeddedBackend):
     def require_alone(self, what: str, collection: str) -> None:
         if not self.alone:
             raise ConsistencyError(
-                f"{what}: collection {collection!r} is eventual: other nodes write it at the same "
-                "time, so no step can read and write it at once; use a quorum or strong one"
+                f"{what} requires atomicity, which eventual collection {collection!r} cannot "
+                "provide because other nodes write to it concurrently. Use a quorum or strong "
+                "collection"
             )
 
     def intercept(self, call: Call) -> Any:
@@ -148,8 +150,8 @@ class EventualBackend(EmbeddedBackend):
         self.shadow(collection.name).drop_index(name)
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
-        """This node's documents are validated, and get the defaults."""
-        refuse_unique(collection.name, schema)
+        """Validate this node's documents and fill in defaults, then replicate the schema."""
+        reject_unique(collection.name, schema)
         before = self.schema(collection)
         super().evolve(collection, schema)
         try:
@@ -161,12 +163,12 @@ class EventualBackend(EmbeddedBackend):
 
 def not_unique(collection: str, what: str) -> ConsistencyError:
     return ConsistencyError(
-        f"collection {collection!r} is eventual: nodes write it at the same time, so {what!r} "
-        "cannot be unique; use a quorum or strong one"
+        f"{what!r} cannot be unique in eventual collection {collection!r}, because nodes write to "
+        "it concurrently. Use a quorum or strong collection"
     )
 
 
-def refuse_unique(collection: str, schema: Schema | None) -> None:
+def reject_unique(collection: str, schema: Schema | None) -> None:
     """Raise ConsistencyError if the schema of an eventual collection has a unique field."""
     for field in schema or ():
         if field.unique:
@@ -174,7 +176,7 @@ def refuse_unique(collection: str, schema: Schema | None) -> None:
 
 
 class EventualDatabase(VelocityDB):
-    """The eventual collections, with what the state machine needs to maintain them."""
+    """The eventual collections, and the methods with which the state machine maintains them."""
 
     def __init__(self, config: Config, name: str) -> None:
         self.backend = EventualBackend(config, name)
@@ -245,7 +247,13 @@ class EventualDatabase(VelocityDB):
             try:
                 indexes.create(collection, indexes.definition_of(index)._replace(unique=False))
             except SchemaError as error:  # the node that created it had no such document
-                logger.warning("this node goes without an index: %s", error)
+                logger.warning(
+                    "cannot build index %r of eventual collection %r on this node, so queries "
+                    "here run without it: %s",
+                    index["name"],
+                    collection.name,
+                    error,
+                )
 
     @contextmanager
     def reindexed(self, collection: DirectCollection) -> Iterator[None]:

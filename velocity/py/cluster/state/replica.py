@@ -228,7 +228,8 @@ class Replica:
             parsed = parse(call)
         except QueryError:  # a node with a newer release has accepted and applied the call
             raise CorruptionError(
-                f"a newer release wrote {call['method']!r} into the log: upgrade this node"
+                f"the Raft log has a call of {call['method']!r}, which only a newer release "
+                "supports. Upgrade this node"
             ) from None
         self.catalog_changed = self.catalog_changed or parsed.method.changes_catalog
         try:

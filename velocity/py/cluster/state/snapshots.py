@@ -51,7 +51,11 @@ class Snapshot(Sequence[bytes]):
             self._write()
         except Exception as error:  # a full disk, or a closed database
             self.failed = True
-            logger.warning("%s: a snapshot for another node failed: %s", self._path, error)
+            logger.warning(
+                "%s: cannot create the snapshot that another node needs to catch up: %s",
+                self._path,
+                error,
+            )
 
     def _write(self) -> None:
         positions = []

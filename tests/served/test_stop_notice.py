@@ -1,0 +1,14 @@
+"""Clients compare the stop notice with their own copy, so its text must never change."""
+
+from __future__ import annotations
+
+from velocity.py.wire.handshake import STOP_NOTICE
+from velocity.py.wire.values import decoded
+
+
+def test_the_stop_notice_is_that_of_the_first_release():
+    assert decoded(STOP_NOTICE) == {
+        "type": "UnavailableError",
+        "args": ["the server stops: connect again, or to another"],
+        "attributes": {"outcome": "not-applied"},
+    }
