@@ -307,7 +307,7 @@ cdef class Codec:
         cdef vel_buffer out = vel_buffer(NULL, 0, 0)
         cdef uint32_t count = names_count(self._names)
         if not 1 <= first <= count + 1:
-            raise ValueError("no such name")
+            raise ValueError("field name number out of range")
         try:
             if names_write(self._names, first, count + 1 - first, &out) != VEL_OK:
                 raise MemoryError
@@ -322,7 +322,7 @@ cdef class Codec:
         if status == VEL_E_NOMEM:
             raise MemoryError
         if status != VEL_OK:
-            raise ValueError("names that do not fit")
+            raise ValueError("inconsistent field names")
 
 
 include "bindings/net/message.pxi"

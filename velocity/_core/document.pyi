@@ -20,34 +20,74 @@ EMPTY_LIST_KEY: bytes
 
 @final
 class Document(Mapping[str, Any]):
-    """A snapshot of one document, and a read-only mapping of its fields."""
+    """A snapshot of one document, and a read-only mapping of its fields.
+
+    Reads return documents. Later writes do not change them, and fields are decoded on access. You
+    can also construct one to pass to `insert` or `put`. A document equals a dict with the same
+    fields, and another document with the same id and fields.
+
+    Args:
+        id: The document's id, 1 to 1024 bytes of UTF-8.
+        fields: The document's fields.
+
+    Raises:
+        SchemaError: The id is invalid, or `fields` is not a mapping.
+    """
 
     def __init__(self, id: str, fields: Mapping[str, Any]) -> None: ...
     @property
-    def id(self) -> str: ...
+    def id(self) -> str:
+        """The document's id, unique within its collection."""
     @property
-    def version(self) -> int: ...
+    def version(self) -> int:
+        """The version number: 1 after the insert, incremented by each write.
+
+        It is 0 if the document was not read from a database. A copy has the version and times of
+        its original.
+        """
     @property
-    def created(self) -> datetime: ...
+    def created(self) -> datetime:
+        """The time of insertion in UTC, or `None` if not read from a database."""
     @property
-    def modified(self) -> datetime: ...
+    def modified(self) -> datetime:
+        """The time this version was written in UTC, or `None` if not read from a database."""
     @property
-    def expires(self) -> datetime | None: ...
+    def expires(self) -> datetime | None:
+        """The expiry time in UTC, or `None` if the document never expires."""
     @property
-    def staleness(self) -> float: ...
+    def staleness(self) -> float:
+        """The replication lag in seconds of the node that served the read.
+
+        It is 0.0 unless the read used a weaker consistency level than the collection's.
+        """
     @property
-    def fields(self) -> dict[str, Any]: ...
+    def fields(self) -> dict[str, Any]:
+        """The fields as a mutable dict, created on first access and then reused.
+
+        Modifying it changes neither the database nor `document[name]`. To store the changes, pass
+        the document to a write such as `put`.
+        """
     @property
     def _stamp(self) -> int: ...
     @property
     def _times(self) -> list[int]: ...
     def _as_version(self, version: int) -> Document: ...
-    def to_dict(self) -> dict[str, Any]: ...
-    def get(self, name: str, default: Any = None) -> Any: ...
+    def to_dict(self) -> dict[str, Any]:
+        """Return a new dict of all fields."""
+    def get(self, name: str, default: Any = None) -> Any:
+        """Return the value of a field, or `default` if the document does not have it.
+
+        Args:
+            name: The name of a top-level field.
+            default: The value to return if the field is missing.
+        """
     # Lists, not the views of a Mapping.
-    def keys(self) -> list[str]: ...  # type: ignore[override]
-    def values(self) -> list[Any]: ...  # type: ignore[override]
-    def items(self) -> list[tuple[str, Any]]: ...  # type: ignore[override]
+    def keys(self) -> list[str]:  # type: ignore[override]
+        """Return a list of the field names, in order."""
+    def values(self) -> list[Any]:  # type: ignore[override]
+        """Return a list of the field values, in order."""
+    def items(self) -> list[tuple[str, Any]]:  # type: ignore[override]
+        """Return a list of the `(name, value)` pairs, in order."""
     def __getitem__(self, name: str) -> Any: ...
     def __contains__(self, name: object) -> bool: ...
     def __iter__(self) -> Iterator[str]: ...

@@ -51,13 +51,13 @@ EMPTY_LIST_KEY = bytes([KEY_EMPTY_LIST])  # only in sorts, where it precedes nul
 cdef const char *id_bytes_checked(object id, Py_ssize_t *size) except NULL:
     cdef const char *bytes
     if not isinstance(id, str):
-        raise SchemaError(f"an id must be a str, not {type(id).__name__}: {id!r:.80}")
+        raise SchemaError(f"id must be a string, got {id!r:.80} ({type(id).__name__})")
     try:
         bytes = PyUnicode_AsUTF8AndSize(id, size)
     except UnicodeEncodeError:
-        raise SchemaError(f"an id must be encodable in UTF-8, {id!r:.80} is not") from None
+        raise SchemaError(f"id must be valid Unicode, got {id!r:.80}") from None
     if size[0] < 1 or size[0] > ID_SIZE_MAX:
-        raise SchemaError(f"an id must have 1 to {ID_SIZE_MAX} bytes of UTF-8, not {size[0]}")
+        raise SchemaError(f"id must be 1 to {ID_SIZE_MAX} bytes of UTF-8, got {size[0]} bytes")
     return bytes
 
 
@@ -109,8 +109,16 @@ cdef class Records:
 cdef class Document:
     """A snapshot of one document, and a read-only mapping of its fields.
 
-    Later writes do not change it. Fields are decoded on access. `Document(id, fields)` creates one
-    to insert.
+    Reads return documents. Later writes do not change them, and fields are decoded on access. You
+    can also construct one to pass to `insert` or `put`. A document equals a dict with the same
+    fields, and another document with the same id and fields.
+
+    Args:
+        id: The document's id, 1 to 1024 bytes of UTF-8.
+        fields: The document's fields.
+
+    Raises:
+        SchemaError: The id is invalid, or `fields` is not a mapping.
     """
 
     def __cinit__(self):
@@ -123,10 +131,10 @@ cdef class Document:
 
     def __init__(self, id, fields):
         if self._record != NULL:
-            raise TypeError("a document that was read cannot be initialised again")
+            raise TypeError("cannot reinitialize a document that was read from a database")
         cdef Py_ssize_t size
         id_bytes(id, &size)
-        fields = dict(as_object("the fields of a document", fields))
+        fields = dict(as_object("fields", fields))
         Py_INCREF(id)
         Py_INCREF(fields)
         cdef PyObject *old_id = self._id
@@ -138,13 +146,15 @@ cdef class Document:
 
     @property
     def id(self):
-        """The document's id within its collection."""
+        """The document's id, unique within its collection."""
         return id_of(self)
 
     @property
     def version(self):
-        """1 for a new document, incremented by each write; 0 if it was not read from a database. A
-        copy has the version and times of its original.
+        """The version number: 1 after the insert, incremented by each write.
+
+        It is 0 if the document was not read from a database. A copy has the version and times of
+        its original.
         """
         return record_version(self._record) if self._record != NULL else self._metadata[3]
 
@@ -155,25 +165,24 @@ cdef class Document:
 
     @property
     def created(self):
-        """The time of insertion (aware datetime, UTC), or None if not read from a database."""
+        """The time of insertion in UTC, or `None` if not read from a database."""
         return time_of(self, 0)
 
     @property
     def modified(self):
-        """The time this version was written (aware datetime, UTC), or None if not read from a
-        database.
-        """
+        """The time this version was written in UTC, or `None` if not read from a database."""
         return time_of(self, 1)
 
     @property
     def expires(self):
-        """The expiry time (aware datetime, UTC), or None if the document never expires."""
+        """The expiry time in UTC, or `None` if the document never expires."""
         return time_of(self, 2)
 
     @property
     def staleness(self):
-        """The node's replication lag in seconds, if the read used a weaker consistency level than
-        the collection's; otherwise 0.0.
+        """The replication lag in seconds of the node that served the read.
+
+        It is 0.0 unless the read used a weaker consistency level than the collection's.
         """
         return self._body_at / 1000.0 if self._record == NULL else 0.0
 
@@ -188,8 +197,10 @@ cdef class Document:
 
     @property
     def fields(self):
-        """The fields as a dict that belongs to this document and is created once. Modifying it has
-        no effect until the document is passed to a write, which stores it.
+        """The fields as a mutable dict, created on first access and then reused.
+
+        Modifying it changes neither the database nor `document[name]`. To store the changes, pass
+        the document to a write such as `put`.
         """
         with cython.critical_section(self):
             if self._fields != NULL:
@@ -208,7 +219,12 @@ cdef class Document:
         return body_decode(self._record + self._body_at, self._body_size, self._names)
 
     def get(self, name, default=None):
-        """Return the value of a field, or `default`."""
+        """Return the value of a field, or `default` if the document does not have it.
+
+        Args:
+            name: The name of a top-level field.
+            default: The value to return if the field is missing.
+        """
         cdef PyObject *value = field_of(self, name)
         return default if value == NULL else pyobject_steal(value)
 
@@ -225,17 +241,17 @@ cdef class Document:
             body_has_field(self._record + self._body_at, self._body_size, self._names, name))
 
     def keys(self):
-        """Return the field names, in order."""
+        """Return a list of the field names, in order."""
         if self._record == NULL:
             return list(document_read_fields(self))
         return body_decode_names(self._record + self._body_at, self._body_size, self._names)
 
     def values(self):
-        """Return the field values, in order."""
+        """Return a list of the field values, in order."""
         return list(self.to_dict().values())
 
     def items(self):
-        """Return the (name, value) pairs, in order."""
+        """Return a list of the `(name, value)` pairs, in order."""
         return list(self.to_dict().items())
 
     def __iter__(self):

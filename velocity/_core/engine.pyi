@@ -15,13 +15,19 @@ AFTER: bytes
 
 @final
 class CASResult:
-    """The result of a compare-and-swap. Truthy if it succeeded."""
+    """The result of `compare_and_swap`. It is truthy if the swap succeeded."""
     @property
-    def success(self) -> bool: ...
+    def success(self) -> bool:
+        """Whether the document was as expected and was written."""
     @property
-    def version(self) -> int: ...
+    def version(self) -> int:
+        """The document's version after the call, or 0 if it does not exist."""
     @property
-    def current_value(self) -> dict[str, Any] | None: ...
+    def current_value(self) -> dict[str, Any] | None:
+        """The document's fields after the call, or `None` if it does not exist.
+
+        These are the new fields on success, and the conflicting ones on failure.
+        """
     def __bool__(self) -> bool: ...
 
 def cas_result_of(success: bool, version: int, value: dict[str, Any] | None) -> CASResult:
@@ -268,9 +274,15 @@ class ColumnsBase(CollectionBase):
 class QueryResult:
     """The documents that a query found, in order.
 
-    `documents` has at most `limit` items, and `has_more` is true if more follow. `total` is the
-    number of matches. It is counted on first access, so it reflects writes made since the query. In
-    asyncio, await `count` instead.
+    A result supports iteration, `len()`, indexing and slicing. Queries such as `find` return it;
+    applications do not need to construct one.
+
+    Args:
+        documents: The documents found.
+        has_more: Whether more matches follow them.
+        total: The number of matches, or `None` to count them on first access.
+        collection: The collection in which to count them.
+        filter: The filter with which to count them.
     """
 
     def __init__(
@@ -282,13 +294,24 @@ class QueryResult:
         filter: Any = None,
     ) -> None: ...
     @property
-    def documents(self) -> list[Document]: ...
+    def documents(self) -> list[Document]:
+        """The documents found, at most `limit` of them."""
     @property
-    def has_more(self) -> bool: ...
+    def has_more(self) -> bool:
+        """Whether more matches follow the last document returned."""
     @property
-    def total(self) -> int: ...
+    def total(self) -> int:
+        """The number of all matches, regardless of `limit` and `offset`.
+
+        It may be counted on first access, and then reflects writes made since the query. With
+        asyncio, await the collection's `count` instead.
+        """
     @property
-    def staleness(self) -> float: ...
+    def staleness(self) -> float:
+        """The replication lag in seconds of the node that served the read.
+
+        It is 0.0 unless the read used a weaker consistency level than the collection's.
+        """
     def _set_staleness(self, seconds: float) -> None: ...
     def _repr_html_(self) -> str: ...
     def __iter__(self) -> Iterator[Document]: ...
@@ -655,8 +678,18 @@ def unpack_documents(names: bytes, records: bytes) -> list[Document]:
 def make_documents(
     records: Iterable[tuple[str, Mapping[str, Any], int, int, int, int]],
 ) -> list[Document]:
-    """Documents that behave like those read from an engine. A record is (id, fields, version,
-    created, modified, expires), with times in ns since 1970. Raises SchemaError."""
+    """Build documents, with their versions and times, from a backend's stored records.
+
+    Args:
+        records: Tuples of `(id, fields, version, created, modified, expires)`. Times are in
+            nanoseconds since the Unix epoch; `expires` is 0 for a document that never expires.
+
+    Returns:
+        One `Document` per record, in order.
+
+    Raises:
+        SchemaError: An id is invalid, or a field has a value that documents cannot hold.
+    """
 
 def coalesce_changes(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
     """Record the latest document of each id in `found`. Return the growth in documents and in

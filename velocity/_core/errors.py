@@ -4,48 +4,51 @@ from __future__ import annotations
 
 
 class VelocityError(Exception):
-    """Base class of all database errors."""
+    """Base class of all VelocityDB errors."""
 
 
 class NotFoundError(VelocityError, KeyError):
-    """No such collection, document or index."""
+    """A database, collection, document or index does not exist. Also a `KeyError`."""
 
     def __str__(self) -> str:  # KeyError would print the repr of the message
         return Exception.__str__(self)
 
 
 class DuplicateKeyError(VelocityError):
-    """An insert found an existing document with the same id."""
+    """A document with this id, or a collection with this name, already exists."""
 
 
 class UniqueError(VelocityError):
-    """Another document already has this value of a unique field."""
+    """A write or a new unique index would leave two documents with the same unique key."""
 
 
 class SchemaError(VelocityError, ValueError):
-    """An id, value or document cannot be stored."""
+    """An id, value or document cannot be stored or violates the schema. Also a `ValueError`."""
 
 
 class QueryError(VelocityError, ValueError):
-    """A filter, an update or a pipeline is invalid."""
+    """A filter, sort, update or pipeline is invalid. Also a `ValueError`."""
 
 
 class ConfigError(VelocityError, ValueError):
-    """A setting is unknown or invalid."""
+    """A setting is unknown or invalid. Also a `ValueError`."""
 
 
 class ConsistencyError(VelocityError):
-    """An operation requested a consistency level that its collection does not allow."""
+    """An operation is not allowed at the requested or the collection's consistency level."""
 
 
 class ConflictError(VelocityError):
-    """Another writer changed data that a transaction or a filtered write had read. Retry it."""
+    """A concurrent write changed data that the operation had read. Retry the operation."""
 
 
 class HistoryLostError(VelocityError):
-    """The requested changes are no longer retained. Read the collection, then watch again.
+    """The changes that a change stream requested are not in the log.
 
-    `floor` is the lowest valid `since`, or None if it is unknown.
+    Read the collection again, then start a new change stream.
+
+    Attributes:
+        floor: The lowest valid `since`, or `None` if it is unknown.
     """
 
     def __init__(self, message: str, floor: int | None = None) -> None:
@@ -54,9 +57,11 @@ class HistoryLostError(VelocityError):
 
 
 class UnavailableError(VelocityError):
-    """No server, quorum or leader responded within the timeout.
+    """No server, owner, quorum or leader responded within the timeout.
 
-    `outcome` is "not-applied" or "unknown".
+    Attributes:
+        outcome: `"not-applied"` if the operation had no effect and is safe to retry, or
+            `"unknown"` if it may have been applied.
     """
 
     def __init__(self, message: str, outcome: str = "unknown") -> None:
@@ -65,11 +70,20 @@ class UnavailableError(VelocityError):
 
 
 class StorageError(VelocityError, OSError):
-    """The disk failed: full, I/O error, failed fsync, permission. The write was not applied."""
+    """An I/O operation failed. Also an `OSError`, with `errno` set.
+
+    Typical causes are a full disk, an I/O error, a failed fsync and missing permissions. The write
+    was not applied.
+    """
 
 
 class CorruptionError(VelocityError):
-    """Stored data is corrupt. `path` and `offset` (in bytes) give the location."""
+    """Stored data is corrupt.
+
+    Attributes:
+        path: The corrupt file, the data directory if no single file is at fault, or `None`.
+        offset: The byte offset in that file, or `None` if it is unknown.
+    """
 
     def __init__(self, message: str, path: str | None = None, offset: int | None = None) -> None:
         super().__init__(message)
@@ -78,23 +92,32 @@ class CorruptionError(VelocityError):
 
 
 class BackupError(VelocityError, ValueError):
-    """A backup cannot be made or restored as requested. Nothing was changed."""
+    """A backup cannot be made or restored as requested. Nothing was changed.
+
+    Also a `ValueError`.
+    """
 
 
 class MemoryLimitError(VelocityError, MemoryError):
-    """A write would exceed `max_memory`. Nothing was changed."""
+    """An operation would exceed `max_memory`. Nothing was changed. Also a `MemoryError`."""
 
 
 class DatabaseClosedError(VelocityError):
-    """The database, or a handle of it, was used after close()."""
+    """The database, or one of its collections, was used after `close()`."""
 
 
 class ReadOnlyError(VelocityError):
-    """A write was attempted through a handle opened with `read_only=True`."""
+    """A write was attempted on a database opened with `read_only=True`."""
 
 
 class DatabaseLockedError(VelocityError):
-    """Another process owns the data directory. `pid` is its process id, or None if unknown."""
+    """Another process owns the data directory.
+
+    Use `share=True` in every process, or `read_only=True` to read without the lock.
+
+    Attributes:
+        pid: The process id of the owner, or `None` if it is unknown.
+    """
 
     def __init__(self, message: str, pid: int | None = None) -> None:
         super().__init__(message)

@@ -72,7 +72,7 @@ cdef class Filter:
     cdef bint _names_own         # the filter owns the dictionary
     cdef object _owner           # otherwise this keeps it alive
     cdef list _predicates        # Python predicates on a string or a document
-    cdef object _where           # the current path, during compilation
+    cdef object _where           # the current field during compilation; None for a bare value
 
     # Start a scan of documents that use the name dictionary `names`.
     cdef int scan_begin(self, vel_scan *s, const vel_names *names, object skip, object limit,

@@ -15,9 +15,12 @@ from collections.abc import Mapping
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import plain
 from velocity._core.filter_arguments import (
-    BITS, DOCUMENT_OPERATORS, OPERATORS, bits_argument, kind_of, listed, literal_of, mod_argument,
-    operand_of, operators_in, pattern_finder, pattern_in, pattern_parts, size_argument, truth,
-    type_bits,
+    BITS, DOCUMENT_OPERATORS, bits_argument, kind_of, listed, literal_of, mod_argument, operand_of,
+    operators_in, pattern_finder, pattern_in, pattern_parts, size_argument, truth, type_bits,
+    unknown_operator, unknown_top_level_operator,
+)
+from velocity._core.filter_errors import (
+    ArgumentError, LocatedError, inside, of_field, of_operator, on_field,
 )
 
 cdef extern from "value/value_order.h" nogil:
@@ -110,13 +113,12 @@ cdef class Filter:
         """
         cdef Filter self = Filter.__new__(Filter, _UNCOMPILED)
         self._own()
-        self._where = "value"
         try:
             if is_object(condition) and not is_value_condition(condition):
                 self._conditions(self._add(0, FILTER_FIELDS, 0), condition, 1)
             else:
                 self._field(0, 0, condition, 1)
-        except SchemaError as error:
+        except (LocatedError, SchemaError) as error:
             raise QueryError(str(error)) from None
         filter_seal(&self.f)
         return self
@@ -155,7 +157,7 @@ cdef class Filter:
     cdef int scan_begin(self, vel_scan *s, const vel_names *names, object skip, object limit,
                         bint collect) except -1:
         if self.f.names != names:
-            raise ValueError("a filter of another collection")
+            raise ValueError("the filter belongs to another collection")
         memset(s, 0, sizeof(s[0]))
         s.filter = &self.f
         s.skip = skip
@@ -187,8 +189,11 @@ cdef class Filter:
 
     cdef int _compile(self, object spec) except -1:
         if not is_object(spec):
-            raise QueryError(f"a filter must be a dict or another Mapping, not {kind_of(spec)}")
-        self._conditions(0, plain(spec), 0)
+            raise QueryError(f"filter must be a dict or another Mapping, got {kind_of(spec)}")
+        try:
+            self._conditions(0, plain(spec), 0)
+        except LocatedError as error:
+            raise QueryError(str(error)) from None
         filter_seal(&self.f)
         return 0
 
@@ -196,10 +201,11 @@ cdef class Filter:
         if status == VEL_E_NOMEM:
             raise MemoryError()
         if status == VEL_E_INVALID:
-            raise QueryError("a path is at most 129 names joined by dots, none of them empty")
+            raise QueryError("a field path must be 1 to 129 non-empty names separated by dots, and "
+                             "at most 65,535 bytes")
         if status:
-            raise QueryError(f"a filter may have {FILTER_NODES_MAX} conditions and "
-                             f"{FILTER_VALUES_MAX} bytes of values, and this one has more")
+            raise QueryError(f"the filter is too large: it must have at most {FILTER_NODES_MAX} "
+                             f"conditions and {FILTER_VALUES_MAX} bytes of values")
         return 0
 
     cdef uint32_t _add(self, uint32_t parent, int op, uint32_t path) except 0:
@@ -212,10 +218,10 @@ cdef class Filter:
         """Compile the field conditions of one object, all of which must hold."""
         cdef uint32_t path
         if depth > FILTER_DEPTH_MAX:
-            raise QueryError(f"nested more than {FILTER_DEPTH_MAX} deep")
+            raise QueryError(f"a filter must be nested at most {FILTER_DEPTH_MAX} levels deep")
         for name, value in spec.items():
             if not isinstance(name, str):
-                raise QueryError(f"a field's name must be a str, not {kind_of(name)}")
+                raise QueryError(f"field names must be strings, got {kind_of(name)}")
             try:
                 if is_operator(name):
                     self._branches(parent, name, value, depth)
@@ -224,9 +230,9 @@ cdef class Filter:
                 self._where = name
                 self._field(parent, path, value, depth)
             except (QueryError, SchemaError) as error:
-                raise QueryError(f"{name or repr(name)}: {error}") from None
+                raise of_field(name, error) from None
             except UnicodeEncodeError:
-                raise QueryError(f"{name!r}: not valid Unicode: it has a lone surrogate") from None
+                raise QueryError(f"{name!r:.80}: invalid Unicode (a lone surrogate)") from None
         return 0
 
     cdef uint32_t _path(self, str dotted) except 0:
@@ -242,16 +248,17 @@ cdef class Filter:
         if op not in ("$and", "$or", "$nor"):
             return self._document(parent, op, branches, depth)
         if not isinstance(branches, (list, tuple)) or not branches:
-            raise QueryError("wants a list of one or more filters")
+            given = "an empty list" if isinstance(branches, (list, tuple)) else kind_of(branches)
+            raise LocatedError(f"{op} requires a non-empty list of filters, got {given}")
         node = self._add(parent, FILTER_AND if op == "$and" else FILTER_OR, 0)
         self.f.nodes[node].negated = op == "$nor"
         for at, branch in enumerate(branches):
             try:
                 if not is_object(branch):
-                    raise QueryError(f"wants a filter, not {kind_of(branch)}")
+                    raise QueryError(f"filter must be a dict, got {kind_of(branch)}")
                 self._conditions(self._add(node, FILTER_AND, 0), branch, depth + 1)
             except QueryError as error:
-                raise QueryError(f"[{at}]: {error}") from None
+                raise inside(f"{op}[{at}]", error) from None
         return 0
 
     cdef int _document(self, uint32_t parent, str op, object argument, int depth) except -1:
@@ -260,9 +267,7 @@ cdef class Filter:
         if op == "$comment":
             return 0
         if op not in DOCUMENT_OPERATORS:
-            known = " ".join(["$and $or $nor", *DOCUMENT_OPERATORS, "$comment"])
-            raise QueryError(f"no operator that may stand here; known: {known}, and after a field "
-                             f"{OPERATORS}")
+            raise LocatedError(unknown_top_level_operator(op))
         condition = DOCUMENT_OPERATORS[op](argument)
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, depth)
@@ -336,12 +341,13 @@ cdef class Filter:
     cdef int _operators(self, uint32_t parent, uint32_t path, object operators,
                         int depth) except -1:
         if depth > FILTER_DEPTH_MAX:
-            raise QueryError(f"nested more than {FILTER_DEPTH_MAX} deep")
+            raise QueryError(f"a filter must be nested at most {FILTER_DEPTH_MAX} levels deep")
+        field = self._where
         for op, argument in operators.items():
             try:
                 self._operator(parent, path, op, argument, operators, depth)
             except (QueryError, SchemaError) as error:
-                raise QueryError(f"{op}: {error}") from None
+                raise of_operator(op, field, error) from None
         return 0
 
     cdef int _operator(self, uint32_t parent, uint32_t path, str op, object argument,
@@ -381,7 +387,7 @@ cdef class Filter:
             self._pattern(parent, path, argument, operators.get("$options"))
         elif op == "$options":
             if "$regex" not in operators:
-                raise QueryError("stands beside $regex only")
+                raise ArgumentError("requires $regex")
         elif op == "$not":
             self._not(parent, path, argument, depth)
         elif op == "$all":
@@ -389,7 +395,7 @@ cdef class Filter:
         elif op == "$elemMatch":
             self._element(parent, path, argument, depth)
         else:
-            raise QueryError(f"no operator that may stand here; known: {OPERATORS}")
+            raise LocatedError(unknown_operator(op, self._where))
         return 0
 
     cdef uint32_t _compare(self, uint32_t parent, uint32_t path, int op, object value) except 0:
@@ -420,7 +426,7 @@ cdef class Filter:
             try:
                 self._value(node, value)
             except SchemaError as error:
-                raise QueryError(f"[{at}]: {error}") from None
+                raise ArgumentError(f"has an invalid item at index {at}: {error}") from None
         for pattern, options in patterns:
             self._pattern(parent, path, pattern, options)
         return either or node
@@ -445,16 +451,27 @@ cdef class Filter:
         if isinstance(argument, Pattern):
             return self._pattern(node, path, argument, None)
         if not is_object(argument) or not operators_in(argument):
-            raise QueryError(f"wants an object of operators or a pattern, not {argument!r:.80}")
-        return self._operators(node, path, argument, depth + 1)
+            raise ArgumentError(f"requires a dict of operators or a pattern, got {argument!r:.80}")
+        try:
+            return self._operators(node, path, argument, depth + 1)
+        except LocatedError as error:
+            raise inside("$not", error) from None
 
     cdef int _element(self, uint32_t parent, uint32_t path, object argument, int depth) except -1:
         if not is_object(argument):
-            raise QueryError(f"wants an object of operators or of conditions, not {argument!r:.80}")
-        if is_value_condition(argument):
-            return self._operators(self._add(parent, FILTER_ELEMENT_VALUE, path), 0, argument,
-                                   depth + 1)
-        return self._conditions(self._add(parent, FILTER_ELEMENT, path), argument, depth + 1)
+            raise ArgumentError(f"requires a dict of operators or conditions, got {argument!r:.80}")
+        field = self._where
+        on_value = is_value_condition(argument)
+        try:
+            if on_value:
+                return self._operators(self._add(parent, FILTER_ELEMENT_VALUE, path), 0, argument,
+                                       depth + 1)
+            return self._conditions(self._add(parent, FILTER_ELEMENT, path), argument, depth + 1)
+        except LocatedError as error:
+            step = "$elemMatch" if on_value or field is None else f"{field}.$elemMatch"
+            raise inside(step, error) from None
+        finally:
+            self._where = field
 
     cdef int _pattern(self, uint32_t parent, uint32_t path, object pattern,
                       object options) except -1:
@@ -465,7 +482,7 @@ cdef class Filter:
             starts, text = literal
             self._compare(parent, path, FILTER_STARTS if starts else FILTER_CONTAINS, text)
             return 0
-        find = pattern_finder(text, flags, f"{self._where}: $regex")
+        find = pattern_finder(text, flags, f"$regex{on_field(self._where)}")
         node = self._add(parent, FILTER_TEXT, path)
         self.f.nodes[node].text = self._add_predicate(find)
         return 0

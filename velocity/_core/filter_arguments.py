@@ -9,12 +9,15 @@ from importlib import import_module
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity._core.filter_errors import ArgumentError, on_field
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.suggestions import did_you_mean
 
-OPERATORS = (
-    "$eq $ne $gt $gte $lt $lte $in $nin $exists $type $regex $options $mod $not $all $elemMatch "
-    "$size $bitsAllSet $bitsAnySet $bitsAllClear $bitsAnyClear"
-)
+FIELD_OPERATORS = (
+    "$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$exists", "$type", "$regex",
+    "$options", "$mod", "$not", "$all", "$elemMatch", "$size", "$bitsAllSet", "$bitsAnySet",
+    "$bitsAllClear", "$bitsAnyClear",
+)  # fmt: skip
 BITS = {  # name: (any one bit suffices, the bits must be set)
     "$bitsAllSet": (False, True),
     "$bitsAnySet": (True, True),
@@ -54,21 +57,43 @@ def operators_in(value: Mapping[Any, Any]) -> bool:
     named = [isinstance(key, str) and key.startswith("$") for key in value]
     if any(named) and not all(named):
         both = ", ".join(str(key) for key in value)
-        raise QueryError(f"operators and fields in one object ({both:.100}): use $eq for an object")
+        raise QueryError(
+            f"cannot mix operators and field names in one dict ({both:.100}). "
+            "Use $eq to compare with a dict"
+        )
     return any(named)
+
+
+def unknown_operator(op: str, field: str | None) -> str:
+    """Return the message for an operator that is not valid in a condition on a field."""
+    if op in _top_level_operators():
+        return f"{op} is a top-level operator and cannot be used{on_field(field) or ' on a value'}"
+    return f"unknown query operator {op!r:.80}{on_field(field)}{did_you_mean(op, FIELD_OPERATORS)}"
+
+
+def unknown_top_level_operator(op: str) -> str:
+    """Return the message for an operator that is not valid in place of a field name."""
+    if op in FIELD_OPERATORS:
+        return f"{op} must be applied to a field, as in {{'field': {{{op!r}: ...}}}}"
+    return f"unknown top-level query operator {op!r:.80}{did_you_mean(op, _top_level_operators())}"
+
+
+def _top_level_operators() -> list[str]:
+    return ["$and", "$or", "$nor", "$comment", *DOCUMENT_OPERATORS]
 
 
 def type_bits(argument: Any) -> int:
     """Return the types of a $type argument as a bit mask."""
     requested = argument if isinstance(argument, (list, tuple)) else [argument]
     if not requested:
-        raise QueryError("wants a type or a list of types, not an empty list")
+        raise ArgumentError("requires a type or a list of types, got an empty list")
     bits = 0
     for name in requested:
         known = not isinstance(name, bool) and isinstance(name, (str, int, float))
         if not known or name not in _TYPES:
-            names = " ".join(name for name in _TYPES if isinstance(name, str))
-            raise QueryError(f"{name!r:.80} is no type; known: {names}")
+            names = [name for name in _TYPES if isinstance(name, str)]
+            hint = did_you_mean(name, names) or f" (expected one of {', '.join(names)})"
+            raise QueryError(f"unknown type {name!r:.80}{hint}")
         bits |= _TYPES[name]
     return bits
 
@@ -76,23 +101,23 @@ def type_bits(argument: Any) -> int:
 def integer_argument(value: Any, what: str) -> int:
     """Truncate a number to a 64-bit integer."""
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise QueryError(f"{what} must be a number, not {kind_of(value)}")
+        raise QueryError(f"{what} must be a number, got {kind_of(value)}")
     if value != value or not -(2**63) <= value < 2**63:
-        raise QueryError(f"{what} must be a number that fits 64 bits")
+        raise QueryError(f"{what} must be between -2**63 and 2**63-1")
     return int(value)
 
 
 def size_argument(argument: Any) -> int:
     size = integer_argument(argument, "the size")
     if size != argument or size < 0:
-        raise QueryError(f"the size must be a whole number, 0 or more, not {argument}")
+        raise QueryError(f"the size must be a non-negative integer, got {argument}")
     return size
 
 
 def mod_argument(argument: Any) -> tuple[int, int]:
     """Return the divisor and the remainder of $mod."""
     if not isinstance(argument, (list, tuple)) or len(argument) != 2:
-        raise QueryError("wants a list of two numbers, [divisor, remainder]")
+        raise ArgumentError("requires a list of two numbers, [divisor, remainder]")
     divisor = integer_argument(argument[0], "the divisor")
     if not divisor:
         raise QueryError("the divisor must not be 0")
@@ -104,16 +129,18 @@ def bits_argument(argument: Any) -> bytes:
     if isinstance(argument, bytes):
         return argument
     if isinstance(argument, (list, tuple)):
-        positions = [integer_argument(position, "a position") for position in argument]
+        positions = [integer_argument(position, "a bit position") for position in argument]
         if any(not 0 <= position < BIT_MAX for position in positions):
-            raise QueryError(f"positions must be 0 to {BIT_MAX - 1}, not {argument!r:.80}")
+            raise QueryError(
+                f"bit positions must be between 0 and {BIT_MAX - 1}, got {argument!r:.80}"
+            )
         mask = 0
         for position in positions:
             mask |= 1 << position
     else:
-        mask = integer_argument(argument, "the bits")
+        mask = integer_argument(argument, "the bit mask")
         if mask != argument or mask < 0:
-            raise QueryError(f"the bits must be a whole number, 0 or more, not {argument}")
+            raise QueryError(f"the bit mask must be a non-negative integer, got {argument}")
     return mask.to_bytes((mask.bit_length() + 7) // 8, "little")
 
 
@@ -131,7 +158,7 @@ def operand_of(side: Any) -> tuple[bool, Any] | None:
 
 def truth(argument: Any) -> bool:
     if not isinstance(argument, (bool, int, float)):
-        raise QueryError(f"wants True or False, not {kind_of(argument)}")
+        raise ArgumentError(f"requires a boolean, got {kind_of(argument)}")
     return bool(argument)
 
 
@@ -145,13 +172,17 @@ def pattern_parts(pattern: Any, options: Any) -> tuple[str, int]:
         flags = pattern.flags & (re.I | re.M | re.S | re.X | re.A)
         pattern = pattern.pattern
     if not isinstance(pattern, str):
-        raise QueryError(f"wants a pattern, as a str or compiled, not {kind_of(pattern)}")
+        raise QueryError(
+            f"the pattern must be a string or a compiled pattern, got {kind_of(pattern)}"
+        )
     if options is not None:
         if not isinstance(options, str):
-            raise QueryError(f"$options wants a str of i, m, s and x, not {kind_of(options)}")
+            raise QueryError(
+                f"$options must be a string of the letters i, m, s and x, got {kind_of(options)}"
+            )
         for letter in options:
             if letter not in _FLAGS:
-                raise QueryError(f"$options: {letter!r} is no option; known: i, m, s, x")
+                raise QueryError(f"unknown flag {letter!r} in $options (expected i, m, s or x)")
             flags |= _FLAGS[letter]
     return pattern, flags
 
@@ -175,13 +206,13 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
 
     if expanded_size(pattern) > PATTERN_MAX:
         raise QueryError(
-            f"bad pattern {pattern!r:.100}: it has more than {PATTERN_MAX:,} parts when what is "
-            "repeated a number of times is written out"
+            f"pattern {pattern!r:.100} is too large: it has more than {PATTERN_MAX:,} elements "
+            "once its {n} repetitions are expanded"
         )
     try:
         compiled = regex.compile(pattern, flags & ~re.A | (regex.A if flags & re.A else 0))
     except (regex.error, OverflowError, RecursionError) as error:
-        raise QueryError(f"bad pattern {pattern!r:.100}: {error}") from None
+        raise QueryError(f"invalid pattern {pattern!r:.100} ({error})") from None
     search = compiled.search
     length_max = safe_length(pattern)
 
@@ -191,12 +222,12 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
         try:
             return search(text, start, timeout=TEXT_SECONDS_MAX, concurrent=True)
         except MemoryError:  # such as a bare (?R)
-            raise QueryError(f"{where}: {pattern!r:.100} recurses without end") from None
+            raise QueryError(f"{where}: pattern {pattern!r:.100} recurses infinitely") from None
         except TimeoutError as error:
             reraise_interrupt(error)
             raise QueryError(
-                f"{where}: {pattern!r:.100} took longer than {TEXT_SECONDS_MAX:g} s on a "
-                f"text of {len(text)} characters"
+                f"{where}: pattern {pattern!r:.100} timed out after {TEXT_SECONDS_MAX:g} s on a "
+                f"string of {len(text)} characters"
             ) from None
 
     return find
@@ -241,10 +272,10 @@ def pattern_in(value: Any) -> tuple[Any, Any] | None:
         return None
     if "$regex" in value and not set(value) - {"$regex", "$options"}:
         return value["$regex"], value.get("$options")
-    raise QueryError(f"{next(iter(value))}: no operator but $regex may stand here")
+    raise ArgumentError(f"accepts only values and $regex in its list, got {list(value)!r:.80}")
 
 
 def listed(argument: Any) -> Iterable[Any]:
     if not isinstance(argument, (list, tuple)):
-        raise QueryError(f"wants a list, not {kind_of(argument)}")
+        raise ArgumentError(f"requires a list, got {kind_of(argument)}")
     return argument

@@ -47,7 +47,7 @@ cdef int check(vel_status status, object path) except -1:
     if status == VEL_E_NOMEM:
         raise MemoryError()
     if status != VEL_OK:
-        raise QueryError(f"{path!r}: the path is too long")
+        raise QueryError(f"field path {path!r:.80} is invalid or too long")
     return 0
 
 

@@ -20,7 +20,7 @@ def table(documents: Iterable[Any], more: str = "") -> str:
         "<tr>" + "".join(f"<td>{_cell(row, name)}</td>" for name in names) + "</tr>" for row in rows
     )
     if len(documents) > ROWS_MAX:
-        more = f"{len(documents):,} documents, of which {ROWS_MAX} are shown"
+        more = f"Showing {ROWS_MAX} of {len(documents):,} documents"
     below = f"<p>{escape(more)}</p>" if more else ""
     return f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>{below}"
 

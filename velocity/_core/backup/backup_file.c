@@ -34,13 +34,14 @@ void backup_header_write(const backup_header *h, uint8_t *to) {
 
 vel_status backup_header_read(const uint8_t *from, size_t size, backup_header *out,
                               const char **why) {
-    if (size < 8 || memcmp(from, MAGIC, 8)) return bad(why, "this is no backup");
-    if (size < BACKUP_HEADER_SIZE) return bad(why, "the file ends inside its header");
+    if (size < 8 || memcmp(from, MAGIC, 8)) return bad(why, "not a VelocityDB backup");
+    if (size < BACKUP_HEADER_SIZE) return bad(why, "the file header is truncated");
     if (load_u32(from + 8) != BACKUP_FORMAT && load_u64(from + 88) == xxh3_64(from, 88, 0))
-        return bad(why, "the backup was written by a newer version");
-    if (load_u64(from + 88) != xxh3_64(from, 88, 0)) return bad(why, "the header is damaged");
+        return bad(why, "the backup was written by a newer version of VelocityDB");
+    if (load_u64(from + 88) != xxh3_64(from, 88, 0))
+        return bad(why, "backup header checksum mismatch");
     if (load_u32(from + 12) > BACKUP_DIFFERENCE || load_u64(from + 80))
-        return bad(why, "the header has values that this version does not know");
+        return bad(why, "the backup header has unsupported values");
     out->extent = load_u32(from + 12);
     memcpy(out->database, from + 16, 16);
     memcpy(out->id, from + 32, 16);
@@ -73,7 +74,7 @@ void backup_block_seal(const backup_block *b, uint64_t seed, uint8_t *block) {
 
 vel_status backup_block_measure(const uint8_t *header, size_t *size, const char **why) {
     uint32_t payload = load_u32(header);
-    if (payload > BACKUP_PAYLOAD_MAX) return bad(why, "a block is larger than any can be");
+    if (payload > BACKUP_PAYLOAD_MAX) return bad(why, "a block exceeds the maximum size");
     *size = backup_block_size(payload);
     return VEL_OK;
 }
@@ -92,53 +93,54 @@ vel_status backup_records_check(const backup_block *b, uint32_t names, const cha
             return status;
         at += record.size;
     }
-    return count == b->count ? VEL_OK : bad(why, "a block has another number of records");
+    return count == b->count ? VEL_OK : bad(why, "a block has an incorrect record count");
 }
 
 static vel_status check_collection(const backup_block *b, const char **why) {
     backup_collection c;
-    if (b->size < COLLECTION_HEADER) return bad(why, "a collection is cut off");
+    if (b->size < COLLECTION_HEADER) return bad(why, "a collection block is truncated");
     uint32_t name_size = load_u32(b->payload + 12);
     if (!name_size || name_size > COLLECTION_NAME_MAX || name_size > b->size - COLLECTION_HEADER)
-        return bad(why, "the name of a collection has an impossible size");
+        return bad(why, "a collection name has an invalid length");
     backup_collection_read(b, &c);
     if (c.level > 3 || load_u32(b->payload + 8) > 3)
         return bad(why, "a collection has an unknown consistency level");
     if (c.metadata_size > METADATA_SIZE_MAX)
         return bad(why, "the metadata of a collection is too large");
     if (memchr(c.name, 0, name_size) || !utf8_valid(c.name, name_size))
-        return bad(why, "the name of a collection is no text");
+        return bad(why, "a collection name is not a valid string");
     return VEL_OK;
 }
 
 vel_status backup_block_read(const uint8_t *from, size_t size, uint64_t seed, backup_block *out,
                              const char **why) {
     size_t expected;
-    if (size < BACKUP_BLOCK_HEADER) return bad(why, "the file ends inside a block");
+    if (size < BACKUP_BLOCK_HEADER) return bad(why, "a block is truncated");
     vel_status status = backup_block_measure(from, &expected, why);
     if (status) return status;
-    if (size < expected) return bad(why, "the file ends inside a block");
+    if (size < expected) return bad(why, "a block is truncated");
     if (load_u64(from + expected - 8) != xxh3_64(from, expected - 8, seed))
-        return bad(why, "a block is damaged");
+        return bad(why, "block checksum mismatch");
     *out = (backup_block){from + BACKUP_BLOCK_HEADER, load_u32(from), load_u32(from + 8),
                           load_u32(from + 12), from[4]};
     if (load_u32(from + 4) != out->kind || !all_zero(out->payload + out->size, from + expected - 8))
-        return bad(why, "a block has values that this version does not know");
+        return bad(why, "a block has unsupported values");
     bool counts = out->kind == BACKUP_RECORDS || out->kind == BACKUP_UNCHANGED;
     if ((!counts && out->count) || (out->kind == BACKUP_UNCHANGED && out->size / 8 != out->count))
-        return bad(why, "a block has another number of records");
+        return bad(why, "a block has an incorrect record count");
     switch (out->kind) {
     case BACKUP_NAMES:
         status = define_check(out->payload, out->size, &expected, why);
-        return status || expected == out->size ? status : bad(why, "names are followed by others");
+        if (status || expected == out->size) return status;
+        return bad(why, "unexpected data after the field names");
     case BACKUP_RECORDS: return VEL_OK;
     case BACKUP_UNCHANGED:
-        return out->size % 8 ? bad(why, "a hash is cut off") : VEL_OK;
+        return out->size % 8 ? bad(why, "a hash is truncated") : VEL_OK;
     case BACKUP_COLLECTION: return check_collection(out, why);
     case BACKUP_END:
         if (expected == BACKUP_END_SIZE && !out->collection) return VEL_OK;
-        return bad(why, "the last block has an impossible size");
-    default: return bad(why, "a block is of a kind that this version does not know");
+        return bad(why, "the last block has an invalid size");
+    default: return bad(why, "unknown block type");
     }
 }
 

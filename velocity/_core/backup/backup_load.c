@@ -20,10 +20,10 @@ static vel_status load(backup_reader *r, uint64_t at, size_t size, vel_error *er
     size_t got = 0;
     r->data.size = 0;
     if (at > r->size || size > r->size - at)
-        return corrupt(r, at, "the backup is cut off", error);
+        return corrupt(r, at, "the backup is truncated", error);
     vel_status status = buffer_reserve(&r->data, size);
     if (!status) status = file_read(r->fd, r->path, at, r->data.data, size, &got, error);
-    if (!status && got < size) return corrupt(r, at, "the backup is cut off", error);
+    if (!status && got < size) return corrupt(r, at, "the backup is truncated", error);
     r->data.size = size;
     return status;
 }
@@ -50,13 +50,13 @@ vel_status backup_read_open(backup_reader *r, int fd, const char *path, vel_erro
     backup_read_first(r);
     uint64_t end = r->size - BACKUP_END_SIZE;
     if (r->size < BACKUP_HEADER_SIZE + BACKUP_END_SIZE)
-        return corrupt(r, r->size, "the backup is cut off", error);
+        return corrupt(r, r->size, "the backup is truncated", error);
     if ((status = load(r, end, BACKUP_END_SIZE, error))) return status;
     uint64_t number = load_u64(r->data.data + BACKUP_BLOCK_HEADER);
     uint64_t seed = backup_seed(&r->header, number);
     if (backup_block_read(r->data.data, BACKUP_END_SIZE, seed, &last, &why) ||
         last.kind != BACKUP_END)
-        return corrupt(r, end, "the backup is cut off, or its end is damaged", error);
+        return corrupt(r, end, "the backup is truncated, or its last block is corrupt", error);
     backup_end_read(last.payload, &r->end);
     return VEL_OK;
 }
@@ -74,7 +74,7 @@ vel_status backup_read_next(backup_reader *r, backup_block *out, vel_error *erro
     r->number++;
     r->at += size;
     if ((out->kind == BACKUP_END) != (r->at == r->size))
-        return corrupt(r, r->at, "something follows the end of the backup", error);
+        return corrupt(r, r->at, "unexpected data after the end of the backup", error);
     return VEL_OK;
 }
 
@@ -123,7 +123,7 @@ static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_bloc
 vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                              vel_error *error) {
     if (!names_read(c->names, b->payload, b->size)) return VEL_OK;
-    return corrupt(r, r->at, "names of fields contradict others", error);
+    return corrupt(r, r->at, "the backup has conflicting field names", error);
 }
 
 static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_target *t,

@@ -367,7 +367,7 @@ static vel_status salvage(salvager *s) {
     if (!status) status = find_files(s);
     if (!status && !s->listed && !s->file_count)
         return vel_fail(s->out->error, VEL_E_INVALID, 0, s->directory.path, 0,
-                        "there is no database");
+                        "no database found");
     find_missing(s);
     if (!status) status = add_listed(s);
     for (size_t i = 0; i < s->file_count && !status; i++) {

@@ -19,11 +19,11 @@ vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const ch
     return status;
 }
 
-void error_begin(vel_error *error) { (void)vel_fail(error, VEL_OK, 0, NULL, 0, "no memory"); }
+void error_begin(vel_error *error) { (void)vel_fail(error, VEL_OK, 0, NULL, 0, "out of memory"); }
 
 #ifdef VEL_DEBUG
 void vel_assert_failed(const char *what, const char *file, int line) {
-    fprintf(stderr, "velocity: broken invariant: %s (%s:%d)\n", what, file, line);
+    fprintf(stderr, "velocity: assertion failed: %s (%s:%d)\n", what, file, line);
     abort();
 }
 

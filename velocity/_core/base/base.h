@@ -64,8 +64,8 @@ typedef struct {
     vel_status status;
     int sys_errno;            /* 0 unless a system call failed */
     uint64_t offset;          /* byte offset in path, for VEL_E_CORRUPT */
-    char path[VEL_PATH_MAX];  /* "" if no file is involved */
-    char what[VEL_WHAT_MAX];  /* one sentence without a full stop */
+    char path[VEL_PATH_MAX];  /* "" if no file is involved; for VEL_E_SCHEMA see schema_fit */
+    char what[VEL_WHAT_MAX];  /* the message, without a final full stop */
     struct index_conflict *conflict;  /* only with VEL_E_UNIQUE; free with index_conflict_free */
 } vel_error;
 
@@ -73,7 +73,7 @@ typedef struct {
 vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const char *path,
                     uint64_t offset, const char *format, ...) __attribute__((format(printf, 6, 7)));
 
-/* Initialize *error. Its message is "no memory" until a failure sets another. */
+/* Initialize *error. Its message is "out of memory" until a failure sets another. */
 void error_begin(vel_error *error);
 
 /* Assertions, compiled only into debug builds (VELOCITY_DEBUG). A failure aborts the process. */

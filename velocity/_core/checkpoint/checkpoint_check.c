@@ -14,12 +14,12 @@ static vel_status check_tree(merge_iter *c, const vel_btree *t, const char **why
     while (btree_next(&at)) {
         vel_status status = merge_iter_next(c, &error);
         if (status < 0) return VEL_OK;  /* a failing disk, not a mismatch */
-        *why = "the runs do not have what a tree has";
+        *why = "a key of an index is missing from the sorted runs";
         if (status || c->sum != 1 || memcmp(c->key, key, sizeof key) ||
             bytes_order(c->key + sizeof key, c->size - sizeof key, at.key, at.size))
             return VEL_E_CORRUPT;
     }
-    *why = "the runs have keys that a tree does not have";
+    *why = "the sorted runs have keys that are not in the index";
     return !merge_iter_next(c, &error) && !memcmp(c->key, key, sizeof key) ? VEL_E_CORRUPT : VEL_OK;
 }
 

@@ -147,7 +147,7 @@ static vel_status adopt_ids(vel_engine *e) {
 static void reject_runs(vel_engine *e, const vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     if (error) {
-        snprintf(s->text, sizeof s->text, "indexes were built anew: %.250s", error->what);
+        snprintf(s->text, sizeof s->text, "indexes were rebuilt: %.250s", error->what);
         vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
     }
     for (uint32_t group = 0; group < RUN_GROUPS; group++) runs_clear(&s->runs[group]);

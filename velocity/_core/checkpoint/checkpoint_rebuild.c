@@ -119,7 +119,8 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     vel_keyspaces *s = &e->keyspaces;
     uint32_t first_keyspace = s->next;
     uint64_t first_run = atomic_get_relaxed(&s->next_run);
-    snprintf(s->text, sizeof s->text, "indexes were built anew, for a run cannot be used: %.200s",
+    snprintf(s->text, sizeof s->text,
+             "indexes were rebuilt because an index file is unusable: %.200s",
              error->what);
     vel_report(REPORT_WARNING, e->directory->path, "%.300s", s->text);
     vel_status status = rebuild_nonresident(e, error);

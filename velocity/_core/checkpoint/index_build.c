@@ -15,7 +15,7 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
     int size = record_id_size(record) < 100 ? record_id_size(record) : 100;
     if (status != VEL_E_UNINDEXABLE) return status;
     memcpy(why, error->what, sizeof why);
-    return vel_fail(error, status, 0, NULL, 0, "%.200s (document %.*s)", why, size,
+    return vel_fail(error, status, 0, NULL, 0, "%.200s (document '%.*s')", why, size,
                     (const char *)record_id(record));
 }
 

@@ -236,7 +236,7 @@ vel_status rebuild_names(recovery *r) {
         vel_status status = c ? names_read(c->names, p + 8, load_u32(p + 4)) : VEL_OK;
         if (status == VEL_E_CORRUPT)
             return vel_fail(r->error, status, 0, r->e->directory->path, 0,
-                            "the field names of collection %s do not follow on", c->name);
+                            "collection '%s' has inconsistent field names", c->name);
         if (status) return status;
     }
     for (uint32_t i = 0; i < r->e->collection_count; i++) {
@@ -269,7 +269,7 @@ vel_status rebuild_catalog(recovery *r) {
         if (!status) status = catalog_init_metadata(c, m->metadata, m->metadata_size);
         if (status == VEL_E_CORRUPT)
             return vel_fail(r->error, status, 0, e->directory->path, 0,
-                            "MANIFEST: the field names of collection %s are damaged", c->name);
+                            "MANIFEST has corrupt field names for collection '%s'", c->name);
         if (status) return status;
     }
     return VEL_OK;

@@ -139,7 +139,7 @@ static vel_status check_input(compaction *k, const vel_segment *s) {
     for (uint64_t at = SEGMENT_HEADER_SIZE; at < s->tail; at += frame.length) {
         const char *why = "a frame is missing";
         if (frame_read(k->input.data, s->tail, at, s->salt, &frame, &why))
-            return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, at, "damage in synced data: %s",
+            return vel_fail(k->error, VEL_E_CORRUPT, 0, s->path, at, "corrupt log data: %s",
                             why);
         k->out->last_seq = frame.seq;
     }
@@ -357,7 +357,7 @@ static void record_pass(const compaction *k, vel_status status) {
     if (e->compaction_unfinished) snprintf(text, size, "%.250s", k->error->what);
     else if (corrupt && corrupt->reread_at)
         snprintf(text, size, "cannot read %.200s", corrupt->path);
-    else if (corrupt) snprintf(text, size, "damage in synced data: %.200s", corrupt->path);
+    else if (corrupt) snprintf(text, size, "corrupt log data in %.200s", corrupt->path);
     else *text = 0;
     if (was_healthy && *text)
         vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);

@@ -148,14 +148,15 @@ typedef struct {
 } change_scan;
 
 static vel_status scan_corrupt(const change_scan *k, const char *why) {
-    return vel_fail(k->error, VEL_E_CORRUPT, 0, k->segment->path, k->r->at, "damage: %s", why);
+    return vel_fail(k->error, VEL_E_CORRUPT, 0, k->segment->path, k->r->at,
+                    "corrupt log data: %s", why);
 }
 
 /* Ensure that the window holds at least `size` bytes starting at r->at. */
 static vel_status window_fill(change_scan *k, uint64_t size) {
     vel_changes *r = k->r;
     if (r->at >= k->from && r->at + size <= k->from + r->window.size) return VEL_OK;
-    if (size > k->tail - r->at) return scan_corrupt(k, "it runs past the end");
+    if (size > k->tail - r->at) return scan_corrupt(k, "a frame extends past the segment's end");
     uint64_t length = size > CHANGES_WINDOW ? size : CHANGES_WINDOW;
     if (length > k->tail - r->at) length = k->tail - r->at;
     r->window.size = 0;
@@ -164,7 +165,7 @@ static vel_status window_fill(change_scan *k, uint64_t size) {
     if (!status)
         status = segment_read(k->segment, r->at, r->window.data, length, &got,
                            k->error);
-    if (!status && got < size) return scan_corrupt(k, "the file ends inside it");
+    if (!status && got < size) return scan_corrupt(k, "the file is truncated");
     if (status) return status;
     k->from = r->at;
     r->window.size = got;
@@ -187,7 +188,7 @@ static vel_status frame_begin(change_scan *k) {
     segment_frame frame;
     const char *why;
     if (length < FRAME_HEADER_SIZE || length % 8 || length > k->tail - r->at)
-        return scan_corrupt(k, "the frame's length is impossible");
+        return scan_corrupt(k, "invalid frame length");
     if (seq <= r->seq) {
         r->at += length;
         return VEL_OK;
@@ -197,11 +198,11 @@ static vel_status frame_begin(change_scan *k) {
         if (frame_read(p, length, 0, k->segment->salt, &frame, &why)) return scan_corrupt(k, why);
         k->checked = r->next_frame;
     }
-    if (seq != r->seq + 1) return scan_corrupt(k, "its sequence does not follow");
+    if (seq != r->seq + 1) return scan_corrupt(k, "unexpected sequence number");
     r->left = load_u32(p + 16);
     r->position = 0;
     r->at += FRAME_HEADER_SIZE;
-    if (!r->left) return scan_corrupt(k, "a frame without operations");
+    if (!r->left) return scan_corrupt(k, "a frame has no operations");
     return VEL_OK;
 }
 
@@ -228,7 +229,7 @@ static vel_status op_next(change_scan *k) {
     if (!status) {
         uint32_t size = load_u32(window_at(k));
         if (size < OP_SIZE_MIN || size > OP_SIZE_MAX)
-            return scan_corrupt(k, "the operation's size is impossible");
+            return scan_corrupt(k, "invalid operation size");
         status = window_fill(k, size);
     }
     if (status) return status;

@@ -120,7 +120,8 @@ static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, merge_iter *in) {
 
 static vel_status add_memtable(vel_engine *e, vel_memtable **sorted, const vel_write_buffer *j,
                                uint32_t keyspace, const uint64_t *head, vel_error *error) {
-    if (j->lost) return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "changes found no memory");
+    if (j->lost) return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0,
+                                 "out of memory for index changes");
     return memtable_add(sorted, j, keyspace, head, &e->slab,
                         keyspaces_reader(&e->keyspaces, keyspace));
 }

@@ -95,7 +95,7 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     pthread_mutex_unlock(&e->commit_lock);
     if (status)
         status = vel_fail(error, status, 0, e->directory->path, 0,
-                          "no memory to write the manifest");
+                          "out of memory while writing the manifest");
     else
         status = manifest_store(e->directory, &m, &e->manifest_tail, in_place, error);
     manifest_free(&m);
@@ -180,7 +180,7 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
         status = manifest_append(e->directory, &e->manifest_tail, &m, dropped, in_place, error);
     else
         status = vel_fail(error, status, 0, e->directory->path, 0,
-                          "no memory to write the manifest");
+                          "out of memory while writing the manifest");
     manifest_free_collection(&m);
     return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
 }
@@ -217,7 +217,8 @@ static vel_status list_collection(vel_engine *e, vel_collection *c, bool listed,
 static vel_status metadata_check(size_t size, vel_error *error) {
     if (size <= METADATA_SIZE_MAX) return VEL_OK;
     return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0,
-                    "a collection's schema and indexes may take at most %zu bytes, not %zu",
+                    "the schema and index definitions of a collection must be at most %zu bytes, "
+                    "got %zu",
                     METADATA_SIZE_MAX, size);
 }
 

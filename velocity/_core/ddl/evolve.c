@@ -170,8 +170,8 @@ vel_status evolve_check(vel_engine *e, vel_collection *c, vel_index *const *inde
     buffer_free(&s.ids);
     if (status || all_valid) return status;
     return vel_fail(error, VEL_E_SCHEMA, 0, NULL, 0,
-                    "documents that do not fit the new schema are written faster than they can be "
-                    "looked at; try again");
+                    "cannot change the schema: documents that violate it are being written faster "
+                    "than they can be checked. Try again");
 }
 
 /* --- rewriting documents in their stored form ------------------------------------------------- */

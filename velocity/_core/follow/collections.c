@@ -46,7 +46,7 @@ static vel_status update_collection(vel_follower *f, const manifest_collection *
     c->names_logged = names_count(c->names);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
-                        "MANIFEST: the field names of collection %s do not follow on", c->name);
+                        "MANIFEST has inconsistent field names for collection '%s'", c->name);
     return status ? status : update_metadata(f, c, m);
 }
 

@@ -14,7 +14,7 @@
  * is not valid. */
 static const char *accept_frames(frame_cursor *c, const uint8_t *data, size_t size,
                                  uint64_t limit) {
-    const char *why = "its sequence does not follow";
+    const char *why = "unexpected sequence number";
     segment_frame frame;
     while (c->seq < limit && !frame_read(data, size, c->size, c->segment->salt, &frame, &why) &&
            frame.seq == c->seq + 1) {
@@ -45,7 +45,8 @@ static vel_status read_window(vel_buffer *window, frame_cursor *c, uint64_t limi
         if (got == read_size && length > read_size && length <= SEGMENT_SIZE_MAX)
             read_size = length;
         else if (++failures == READS_MAX)
-            return vel_fail(error, VEL_E_CORRUPT, 0, c->segment->path, c->at, "damage: %s", why);
+            return vel_fail(error, VEL_E_CORRUPT, 0, c->segment->path, c->at,
+                            "corrupt log data: %s", why);
     }
 }
 
@@ -90,7 +91,7 @@ static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *
         collections_drop_indexes(f, replay_collection(frame, f->done));
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,
-                        "damage: a frame refers to a collection that was never created");
+                        "corrupt log data: a frame refers to an unknown collection");
     if (status) return status;
     f->done = 0;
     s->tail += load_u32(frame);

@@ -46,7 +46,7 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
     segment_opened(s);
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     if (s->fd < 0)
-        status = file_fail(error, errno, s->path, "open the file again");
+        status = file_fail(error, errno, s->path, "reopen the file");
     else if (from->compressed)
         status =
             compressed_open(s->fd, s->path, s->allocated, s->kind, s->salt, &s->compressed, error);
@@ -360,8 +360,8 @@ static vel_status open_fresh(const vel_follower *f, vel_follower **out, uint64_t
     if (!status) status = transition(*out, target, error);
     if (!status && !(*out)->manifest.next_address)
         status = vel_fail(error, VEL_E_INVALID, 0, f->e->directory->path, 0,
-                          "the database is open in a version of VelocityDB that gives documents "
-                          "new places: open it again to go on reading");
+                          "the database is open in an older version of VelocityDB, whose writes "
+                          "this process cannot follow. Reopen it to continue reading");
     if (status) follower_discard(*out);
     return status;
 }

@@ -144,14 +144,14 @@ vel_status tailer_durable(const vel_tailer *t, vel_segment *current, uint64_t *o
         vel_segment *s = i ? t->unread[i - 1] : current;
         uint8_t bytes[SEGMENT_HEADER_SIZE];
         segment_header h;
-        const char *why = "the file ends inside it";
+        const char *why = "the file is truncated";
         size_t got;
         if (!s) break;
         vel_status status = segment_read(s, 0, bytes, sizeof bytes, &got, error);
         if (status) return status;
         if (segment_header_read(bytes, got, &h, &why))
             return vel_fail(error, VEL_E_CORRUPT, 0, s->path, 0,
-                            "a segment's header is damaged: %s", why);
+                            "corrupt segment header: %s", why);
         if (h.durable_seq > *out) *out = h.durable_seq;
         if (*out + 1 >= s->base_seq) break;
     }

@@ -51,11 +51,11 @@ static vel_status take_snapshot(vel_follower *f, snapshot *s, vel_error *error) 
     if (status) return status;
     if (memcmp(s->manifest.uuid, f->e->uuid, sizeof s->manifest.uuid))
         return vel_fail(error, VEL_E_IO, ESTALE, in->path, 0,
-                        "another database is in its place; open it again");
+                        "the database was replaced by a different one. Reopen it");
     f->diverged = f->diverged || is_other_history(f, &s->manifest);
     if (f->diverged)
         return vel_fail(error, VEL_E_IO, ESTALE, in->path, 0,
-                        "the database was replaced by an older copy. Open it again");
+                        "the database was replaced by an older copy. Reopen it");
     if (s->manifest.durable_seq > s->seq) s->seq = s->manifest.durable_seq;
     if (s->manifest.sealed_seq > s->seq) s->seq = s->manifest.sealed_seq;
     return VEL_OK;

@@ -47,7 +47,7 @@ static vel_status slots_check(const btree_node *n, const char **why) {
         used += (uint32_t)sizeof(node_slot) + size;
         bool equal;
         uint32_t found = node_find(n, key, node_key(n, i, key), &equal);
-        CHECK(equal && found == i, "a key is not found where it is");
+        CHECK(equal && found == i, "a search does not find a key at its position");
     }
     CHECK(used == n->used, "a node's bytes are miscounted");
     return VEL_OK;
@@ -60,7 +60,7 @@ static vel_status node_check(checker *c, uint32_t ref, uint32_t level, const cha
           "a node's size is wrong");
     CHECK(n->count || level + 1 < c->tree->height || !level, "the root has one child");
     CHECK(n->count || level || c->tree->height == 1 || c->tree->began_unloaded, "a leaf is empty");
-    CHECK(!n->unloaded || (!level && !n->count), "a gap has keys of its own");
+    CHECK(!n->unloaded || (!level && !n->count), "an unloaded range has keys");
     c->unloaded_count += n->unloaded;
     vel_status status = slots_check(n, why);
     c->memory += n->size;
@@ -89,7 +89,7 @@ vel_status btree_check(const vel_btree *t, const char **why) {
         c.memory += (uint64_t)spares * (large ? BTREE_NODE_SIZE : SMALL_SIZE);
     }
     CHECK(c.count == t->count, "keys are miscounted");
-    CHECK(c.unloaded_count == t->unloaded_count, "gaps are miscounted");
+    CHECK(c.unloaded_count == t->unloaded_count, "unloaded ranges are miscounted");
     CHECK(c.memory == t->memory, "memory is miscounted");
     return VEL_OK;
 }

@@ -14,8 +14,9 @@ static vel_status region_check_free(const vel_slab *s, uint64_t number, uint8_t 
     uint32_t count = 0;
     for (uint64_t granule = r->free; granule != NO_BLOCK; count++) {
         uint64_t at = granule << SLAB_GRANULE_BITS;
-        CHECK(at % c->size == 0 && at / c->size < r->opened, "a free link leads out of the blocks");
-        CHECK(!seen[at / c->size], "a block is free twice");
+        CHECK(at % c->size == 0 && at / c->size < r->opened,
+              "a free list link points outside the blocks");
+        CHECK(!seen[at / c->size], "a block is in the free list twice");
         seen[at / c->size] = 1;
         granule = slab_link_read(s->bases[number] + at);
     }
@@ -48,9 +49,9 @@ static vel_status class_check(const vel_slab *s, unsigned class, const char **wh
     uint64_t listed = 0, expected = 0, regions = 0;
     for (uint32_t number = c->partial, previous = 0; number; listed++) {
         const region *r = &s->p->regions[number];
-        CHECK(s->bases[number] && r->class == class, "a class lists another's region");
+        CHECK(s->bases[number] && r->class == class, "a class lists a region of another class");
         CHECK(r->previous == previous && r->free != NO_BLOCK, "the partial list is broken");
-        CHECK(listed <= s->p->numbers_high, "the partial list is a circle");
+        CHECK(listed <= s->p->numbers_high, "the partial list has a cycle");
         previous = number;
         number = r->next;
     }
@@ -70,7 +71,8 @@ vel_status slab_check(const vel_slab *s, const char **why) {
     uint64_t spares = 0, spare_bytes = 0;
     for (uint64_t number = 1; number <= s->p->numbers_high; number++) {
         const region *r = &s->p->regions[number];
-        CHECK(s->bases[number] || number >= s->p->numbers_low, "a free number below the lowest");
+        CHECK(s->bases[number] || number >= s->p->numbers_low,
+              "a free region number is below the recorded minimum");
         if (!s->bases[number]) continue;
         vel_status status = region_check(s, number, why);
         if (status) return status;
@@ -87,7 +89,7 @@ vel_status slab_check(const vel_slab *s, const char **why) {
     uint64_t large = 0;
     for (uint32_t at = 0; at < s->p->large_spare_count; at++) large += s->p->large_spares[at].bytes;
     CHECK(large == s->p->large_spare_bytes && s->trims == (large > 0),
-          "what large blocks left is miscounted");
+          "spare large blocks are miscounted");
     memory += large;
     CHECK(memory == s->memory, "memory is miscounted");
     CHECK(used == s->used, "used bytes are miscounted");

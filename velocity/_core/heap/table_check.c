@@ -14,7 +14,7 @@ static vel_status leaf_check(const vel_table *t, const table_leaf *leaf, uint64_
     unsigned shift = TABLE_TAG_BITS - leaf->depth;
     CHECK(slab_block_size(t->slab, leaf->block) == count * sizeof(uint64_t),
           "a leaf's size is wrong");
-    CHECK(leaf->pending == 0, "a reservation was left half done");
+    CHECK(leaf->pending == 0, "a reservation is still pending");
     for (uint64_t at = 0; at < count; at++) {
         uint64_t slot = slots[at];
         if (slot == TABLE_EMPTY) continue;
@@ -30,7 +30,7 @@ static vel_status leaf_check(const vel_table *t, const table_leaf *leaf, uint64_
         for (uint64_t from = slot >> SLAB_REF_BITS & (count - 1); from != at;
              from = (from + 1) & (count - 1))
             CHECK(slots[from] != TABLE_EMPTY && slots[from] != slot,
-                  "an entry cannot be reached, or is there twice");
+                  "an entry is unreachable or duplicated");
     }
     CHECK(used == leaf->used && deleted == leaf->deleted, "a leaf's slots are miscounted");
     CHECK(used + deleted <= leaf_limit(leaf->log2), "a leaf is too full");
@@ -42,7 +42,8 @@ vel_status table_check(const vel_table *t, const char **why) {
     const table_entry *entries = d->entries;
     uint64_t used = 0, memory = slab_block_size(t->slab, t->directory_ref);
     CHECK(d->depth <= TABLE_DEPTH_MAX, "the directory is too deep");
-    CHECK((uint8_t *)d == slab_at(t->slab, t->directory_ref), "the directory is not its block");
+    CHECK((uint8_t *)d == slab_at(t->slab, t->directory_ref),
+          "the directory pointer does not match its block");
     for (uint64_t at = 0; at < directory_size(d);) {
         const table_leaf *leaf =
             (const table_leaf *)(const void *)slab_at(t->slab, entries[at].leaf);

@@ -24,7 +24,7 @@ static vel_status check_document(checker *k, const uint8_t *record, const char *
     vel_status status = index_keys_of(k->ix, r.body, r.body_size, &k->keys, &error);
     if (status == VEL_E_NOMEM) return status;
     if (status) {
-        *why = "an index holds a document that does not fit it";
+        *why = "an indexed collection has an unindexable document";
         return VEL_E_CORRUPT;
     }
     for (size_t i = 0; i < k->keys.count; i++) {
@@ -33,14 +33,14 @@ static vel_status check_document(checker *k, const uint8_t *record, const char *
         store_u64(entry + span->size,
                   __builtin_bswap64(engine_hash(k->e, r.id, r.id_size)));
         if (!btree_has(&k->ix->tree, entry, span->size + INDEX_HASH_SIZE)) {
-            *why = "a document is missing in an index";
+            *why = "a document is missing from an index";
             return VEL_E_CORRUPT;
         }
     }
     k->expected += k->keys.count;
     k->lists += k->keys.lists != 0;
     if (k->keys.lists & ~(uint32_t)index_multikey(k->ix)) {
-        *why = "an index does not know of a list";
+        *why = "an index field with a list is not marked multikey";
         return VEL_E_CORRUPT;
     }
     return VEL_OK;
@@ -82,11 +82,11 @@ static vel_status check_index(vel_engine *e, vel_index *ix, uint64_t *slots, con
         status = check_documents(&k, slots, why);
         /* There may be fewer, since colliding documents share entries. */
         if (!status && !k.unreadable && ix->tree.count > k.expected) {
-            *why = "an index has entries of no document";
+            *why = "an index has entries without a document";
             status = VEL_E_CORRUPT;
         }
         if (!status && !k.unreadable && !ix->lists.unsure && ix->lists.documents != k.lists) {
-            *why = "an index counts another number of documents with lists";
+            *why = "an index miscounts its documents with lists";
             status = VEL_E_CORRUPT;
         }
     }

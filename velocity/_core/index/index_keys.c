@@ -22,12 +22,13 @@ static vel_status key_error(const vel_index *ix, vel_status status, const vel_pa
     if (status != VEL_E_TOO_LARGE && status != VEL_E_UNINDEXABLE) return status;
     int size = path->text_size < 80 ? (int)path->text_size : 80;
     return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0,
-                    "index %.60s of collection %.60s: %.*s %s", ix->name, ix->collection->name,
+                    "index '%.60s' of collection '%.60s': field '%.*s' "
+                    "%s", ix->name, ix->collection->name,
                     size, (const char *)path->text, why);
 }
 
-#define TOO_LONG "has a value whose key is longer than 1,024 bytes; an index takes no longer ones"
-#define TWO_LISTS "and another of its fields lead to lists; an index takes one per document"
+#define TOO_LONG "exceeds the index key limit of 1,024 bytes"
+#define TWO_LISTS "and another indexed field both contain lists, but at most one may"
 
 static vel_status add_span(index_keys *k, size_t start) {
     vel_status status = buffer_reserve(&k->spans, sizeof(index_key_span));

@@ -38,9 +38,9 @@ static uint64_t old_definition_hash(const index_definition *d) {
 
 static vel_status fill(vel_index *ix, const index_definition *d, vel_error *error) {
     if (!d->field_count || d->field_count > INDEX_FIELDS_MAX)
-        return unindexable(error, "an index has 1 to 32 fields");
+        return unindexable(error, "an index must have 1 to 32 fields");
     if (strlen(d->name) > INDEX_NAME_MAX)
-        return unindexable(error, "the name of an index has at most 1,024 bytes");
+        return unindexable(error, "index name must be at most 1,024 bytes");
     ix->name = strdup(d->name);
     ix->paths = calloc(d->field_count, sizeof *ix->paths);
     ix->descending = calloc(d->field_count, 1);
@@ -54,7 +54,7 @@ static vel_status fill(vel_index *ix, const index_definition *d, vel_error *erro
         const index_field *f = &d->fields[i];
         vel_status status = path_compile(&ix->paths[i], f->path, f->size);
         if (status == VEL_E_INVALID)
-            return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0, "%.*s is no path to a field",
+            return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0, "invalid field path '%.*s'",
                             f->size < 200 ? (int)f->size : 200, (const char *)f->path);
         if (status) return status;
         ix->descending[i] = f->descending;
@@ -62,7 +62,7 @@ static vel_status fill(vel_index *ix, const index_definition *d, vel_error *erro
             if (ix->paths[j].text_size == f->size &&
                 memcmp(ix->paths[j].text, f->path, f->size) == 0)
                 return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0,
-                                "the field %.*s is named twice", f->size < 200 ? (int)f->size : 200,
+                                "duplicate index field '%.*s'", f->size < 200 ? (int)f->size : 200,
                                 (const char *)f->path);
     }
     return VEL_OK;

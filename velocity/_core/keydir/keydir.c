@@ -13,7 +13,7 @@ vel_status keydir_next(keydir_cursor *m) {
     if (status) return status == VEL_END ? VEL_OK : status;
     uint64_t tag = __builtin_bswap32(load_u32(in->key + KEYSPACE_ID_SIZE));
     if (in->size != KEYSPACE_ID_SIZE + KEYDIR_KEY_SIZE || tag >= TABLE_TAGS)
-        return vel_fail(m->error, VEL_E_CORRUPT, 0, NULL, 0, "runs have an impossible key");
+        return vel_fail(m->error, VEL_E_CORRUPT, 0, NULL, 0, "invalid key in an index file");
     m->tag = tag;
     m->pointer = __builtin_bswap64(load_u64(in->key + KEYSPACE_ID_SIZE + 4));
     return VEL_OK;
@@ -91,7 +91,7 @@ static vel_status fault_in_expiries(vel_engine *e, vel_error *error) {
     while (!status && !(status = keyspaces_next(e, e->keyspaces.expiries, error))) {
         const uint8_t *key = in->key + KEYSPACE_ID_SIZE;
         if (in->size != KEYSPACE_ID_SIZE + EXPIRIES_KEY_SIZE)
-            return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs have an impossible key");
+            return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "invalid key in an index file");
         int64_t time = (int64_t)(__builtin_bswap64(load_u64(key)) ^ (uint64_t)1 << 63);
         if (time != last && count >= EXPIRIES_SLICE) {
             next = time;

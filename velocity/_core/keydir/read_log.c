@@ -5,17 +5,18 @@
 
 static vel_status logged_put_corrupt(const vel_segment *s, uint64_t at, const char *why,
                                      vel_error *error) {
-    return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "a record is damaged: %s", why);
+    return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "corrupt record: %s", why);
 }
 
 vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,
                             bool whole, vel_error *error) {
     segment_op op;
     const char *why;
-    if (!whole) return logged_put_corrupt(s, offset, "the file ends inside it", error);
+    if (!whole) return logged_put_corrupt(s, offset, "the file is truncated", error);
     if (op_read(p, p + size, s->salt, &op, &why)) return logged_put_corrupt(s, offset, why, error);
     if (op.kind != OP_PUT || op.size != size)
-        return logged_put_corrupt(s, offset, "another operation is in its place", error);
+        return logged_put_corrupt(s, offset,
+                                  "the log has a different operation at this offset", error);
     return VEL_OK;
 }
 

@@ -27,7 +27,7 @@ static vel_status check_resident(const vel_engine *e, const vel_collection *c, v
     uint32_t position;
     vel_ref found;
     CHECK(record_validate(record, record_size(record), why) == VEL_OK, *why);
-    CHECK(!(record_flags(record) & RECORD_TOMBSTONE), "a table names a tombstone");
+    CHECK(!(record_flags(record) & RECORD_TOMBSTONE), "a hash table refers to a tombstone");
     table_probe_begin(&c->table, engine_hash(e, record_id(record), record_id_size(record)), &probe);
     while ((found = table_probe_next(&probe, &position)) && found != ref) {}
     CHECK(found, "a record is not in the table under its id");
@@ -44,7 +44,8 @@ static vel_status check_block(vel_engine *e, const vel_collection *c, uint64_t s
     if (!cold) {
         vel_status status = check_resident(e, c, ref, why);
         if (status) return status;
-        CHECK(!e->options.bounded || cache_has(e, c, slot), "a record is not in its place");
+        CHECK(!e->options.bounded || cache_has(e, c, slot),
+              "a resident record is missing from the cache");
         t->expiring += record_expiry(block_record(e, block)) != 0;
         t->cached++;
         t->cached_bytes += bytes;
@@ -54,9 +55,9 @@ static vel_status check_block(vel_engine *e, const vel_collection *c, uint64_t s
     uint32_t position = log_position(e->log.map, address);
     const vel_segment *s = e->log.map->items[position].segment;
     CHECK(address > s->first && (s->kind == SEGMENT_SPARSE || address < s->first + s->tail / 8),
-          "a block names no place in the log");
+          "a block has an invalid log address");
     CHECK(cold || !(header & BLOCK_EXPIRES) == !record_expiry(block_record(e, block)),
-          "a block's header and record differ in whether it expires");
+          "a block's expiry flag does not match its record");
     if (cold && (header & BLOCK_EXPIRES)) t->expiring++;
     t->segments[position].bytes += block_bytes(header);
     t->segments[position].count++;
@@ -79,7 +80,7 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
           "a collection miscounts its records in the cache");
     if (!status && c->ids.root) status = btree_check(&c->ids, why);
     CHECK(status || !c->ids_complete || c->ids.count == c->table.used,
-          "the ordered ids are not those of the table");
+          "the id tree does not match the hash table");
     if (!status) status = column_cache_check(e, c, why);
     if (!status) status = index_check(e, c, why);
     /* This must come last, because the checks fault in the trees' unloaded ranges. */
@@ -92,7 +93,7 @@ static vel_status check_totals(const vel_engine *e, const totals *t, const char 
                     (e->cache.small.chunks + e->cache.main.chunks) * CACHE_CHUNK_SIZE;
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].old_ref) used += slab_block_size(&e->slab, e->undo[i].old_ref);
-    CHECK(used == e->slab.used, "the slab has blocks that nothing names");
+    CHECK(used == e->slab.used, "the slab has unreferenced blocks");
     CHECK(t->expiring == e->expiry.live, "documents that expire are miscounted");
     /* A read-only follower recounts when it has caught up. */
     bool counts = e->log.map && !(e->options.read_only && e->log.obsolete);

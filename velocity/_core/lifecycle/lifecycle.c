@@ -171,7 +171,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);
     if (status) {
         if (e->keyspaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
-            snprintf(refused, VEL_WHAT_MAX, "indexes were built anew: %.250s", error->what);
+            snprintf(refused, VEL_WHAT_MAX, "indexes were rebuilt: %.250s", error->what);
         e->closing = 1;
         background_stop(e);
         e->closed = 1;

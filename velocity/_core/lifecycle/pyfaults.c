@@ -61,7 +61,7 @@ static PyObject *set_fault(PyObject *module, PyObject *args, PyObject *keywords)
     while (point < FAULT_POINTS && strcmp(POINTS[point], name) != 0) point++;
     int flags = (once ? FAULT_ONCE : 0) | (is_short ? FAULT_SHORT : 0);
     if (fault_set(point, after, sys_errno, flags) != VEL_OK)
-        return PyErr_Format(PyExc_ValueError, "no such fault: %s", name);
+        return PyErr_Format(PyExc_ValueError, "invalid fault: %s", name);
     Py_RETURN_NONE;
 }
 
@@ -74,7 +74,7 @@ static PyObject *set_segment_size(PyObject *module, PyObject *size) {
     unsigned long long bytes = PyLong_AsUnsignedLongLong(size);
     if (PyErr_Occurred()) return NULL;
     if (log_segment_size_set(bytes) != VEL_OK)
-        return PyErr_Format(PyExc_ValueError, "a segment cannot have %llu bytes", bytes);
+        return PyErr_Format(PyExc_ValueError, "invalid segment size %llu", bytes);
     Py_RETURN_NONE;
 }
 

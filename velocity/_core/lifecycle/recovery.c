@@ -51,13 +51,13 @@ static vel_status list_files(recovery *r, bool *foreign) {
 static vel_status may_create(const recovery *r, bool foreign) {
     if (r->found_count)
         return vel_fail(r->error, VEL_E_CORRUPT, 0, r->e->directory->path, 0,
-                        "MANIFEST is missing while log segments are there; restore the directory "
-                        "from a backup");
+                        "MANIFEST is missing, but log segments exist. Restore the directory from a "
+                        "backup");
     if (r->e->options.existing) return VEL_NOT_FOUND;
     if (foreign)
         return vel_fail(r->error, VEL_E_INVALID, 0, r->e->directory->path, 0,
-                        "the directory holds other files and is not a database; name an empty or "
-                        "a new one");
+                        "the directory is not empty and is not a database. Use an empty or new "
+                        "directory");
     return VEL_OK;
 }
 
@@ -71,7 +71,7 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
     vel_segment *s = calloc(1, sizeof *s);
     uint8_t bytes[SEGMENT_HEADER_SIZE];
     segment_header h;
-    const char *why = "the file ends inside its header";
+    const char *why = "the file header is truncated";
     size_t got = 0;
     uint64_t size = 0;
     if (!s) return VEL_E_NOMEM;
@@ -82,23 +82,23 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
                                   &s->fd, r->error);
     if (status == VEL_E_IO && r->error->sys_errno == ENOENT)
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 0,
-                          "a segment that the manifest lists is missing");
+                          "a log segment listed in MANIFEST is missing");
     if (!status) status = file_size(s->fd, s->path, &size, r->error);
     if (!status) status = file_read(s->fd, s->path, 0, bytes, sizeof bytes, &got, r->error);
     r->headerless = !status && segment_header_torn(bytes, got);
     if (!status && segment_header_read(bytes, got, &h, &why)) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 0,
-                          "a segment's header is damaged: %s", why);
+                          "corrupt segment header: %s", why);
     } else if (!status && (h.id != id || (m && !header_as_listed(&h, m)))) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 16,
-                          "the segment is not the one its name and the manifest say");
+                          "the segment header does not match the file name or MANIFEST");
     } else if (!status && !m && segment_was_listed(&h)) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, 0, SEGMENT_TOO_NEW);
     } else if (!status && m && segment_kind_compressed(h.kind)) {
         status = compressed_open(s->fd, s->path, size, h.kind, h.salt, &s->compressed, r->error);
         if (!status && m->size != s->compressed->size)
             status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, size,
-                              "the segment has not the size that the manifest says");
+                              "the segment size does not match MANIFEST");
     } else if (!status && m && m->size > size) {
         status = vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, size,
                           "the file is shorter than the %llu bytes that were synced",
@@ -181,7 +181,7 @@ static vel_status open_segments(recovery *r) {
 static vel_status corruption(recovery *r, const vel_segment *s, uint64_t at, uint64_t seq,
                              const char *why) {
     return vel_fail(r->error, VEL_E_CORRUPT, 0, s->path, at,
-                    "damage in synced data (frame %llu, synced up to %llu): %s",
+                    "corrupt log data (frame %llu, synced up to frame %llu): %s",
                     (unsigned long long)seq, (unsigned long long)r->durable_seq, why);
 }
 
@@ -196,7 +196,7 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
     if (!status && s->base_seq != e->log.seq + 1) {
         if (e->log.seq < r->durable_seq)
             return corruption(r, s, 24, e->log.seq + 1,
-                              "frames before this segment are missing; " BACKUP_ADVICE);
+                              "frames before this segment are missing. " BACKUP_ADVICE);
         *torn = true;
         s->tail = at;
         return VEL_OK;
@@ -206,7 +206,7 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
         vel_status read = frame_read(r->data.data, s->tail, at, s->salt, &frame, &why);
         if (!read && frame.seq != e->log.seq + 1) {
             read = VEL_E_CORRUPT;
-            why = "its sequence does not follow";
+            why = "unexpected sequence number";
         }
         if (read) {
             *torn = read == VEL_E_CORRUPT;
@@ -281,8 +281,8 @@ static vel_status find_end(recovery *r) {
         bool empty = s->tail == SEGMENT_HEADER_SIZE;
         if (torn || empty) {  /* a missing first frame also ends the log */
             snprintf(r->e->torn_text, sizeof r->e->torn_text,
-                     "a torn tail was %s at %.200s offset %llu",
-                     r->e->options.read_only ? "passed over" : "cut off", s->path,
+                     "%s an incomplete write (torn tail) at %.200s offset %llu",
+                     r->e->options.read_only ? "skipped" : "truncated", s->path,
                      (unsigned long long)s->tail);
             status = drop_from(r, i + 1);
         }
@@ -290,7 +290,7 @@ static vel_status find_end(recovery *r) {
     }
     if (!status && log->seq < r->durable_seq)
         return vel_fail(r->error, VEL_E_CORRUPT, 0, end_path, end,
-                        "frames %llu to %llu were synced and are missing from the log; "
+                        "frames %llu to %llu were synced but are missing from the log. "
                         BACKUP_ADVICE,
                         (unsigned long long)log->seq + 1, (unsigned long long)r->durable_seq);
     return status;
@@ -387,7 +387,7 @@ static vel_status recover(recovery *r) {
         status = manifest_reload_collections(e->directory, &r->m, r->error);
     if (!status) status = rebuild_catalog(r);
     if (!status && e->torn_bytes && !e->options.read_only)
-        vel_report(REPORT_WARNING, NULL, "%s, %llu bytes that were not synced", e->torn_text,
+        vel_report(REPORT_WARNING, NULL, "%s, losing %llu unsynced bytes", e->torn_text,
                    (unsigned long long)e->torn_bytes);
     if (status) return status;
     e->keyspaces.closed_cleanly = r->m.clean;

@@ -83,11 +83,11 @@ void engine_health(vel_engine *e, vel_health *out) {
     struct tm at;
     if (future && gmtime_r(&future, &at))
         strftime(out->clock, sizeof out->clock,
-                 "documents were written up to %Y-%m-%dT%H:%M:%SZ, which is to come: "
-                 "the clock was ahead", &at);
+                 "documents have future timestamps, up to %Y-%m-%dT%H:%M:%SZ, because the clock "
+                 "was ahead", &at);
     if (e->torn_bytes)
-        snprintf(out->recovery, sizeof out->recovery, "%llu bytes: %.280s",
-                 (unsigned long long)e->torn_bytes, e->torn_text);
+        snprintf(out->recovery, sizeof out->recovery, "%.280s (%llu bytes)", e->torn_text,
+                 (unsigned long long)e->torn_bytes);
     else snprintf(out->recovery, sizeof out->recovery, "%s", e->keyspaces.text);
     pthread_mutex_unlock(&e->commit_lock);
 }

@@ -91,7 +91,7 @@ static void walk_segment(verifier *v, const char *path, uint64_t id, const manif
     uint64_t sealed_size = listed ? listed->size : 0;
     vel_error error;
     segment_header h;
-    const char *why = "the file ends inside its header";
+    const char *why = "the file header is truncated";
     v->data.size = 0;
     vel_status status = segment_file_load(v->directory, path, &v->data, &error);
     if (status == VEL_NOT_FOUND) { problem(v, path, 0, "the file is missing"); return; }
@@ -101,13 +101,13 @@ static void walk_segment(verifier *v, const char *path, uint64_t id, const manif
         return;
     }
     if (h.id != id || (listed && listed->salt != h.salt)) {
-        problem(v, path, 16, "the segment is not the one its name says");
+        problem(v, path, 16, "the segment header does not match the file name or MANIFEST");
         return;
     }
     if (listed) h.first = listed->first;  /* a format 1 header has no first address */
     if (h.durable_seq > v->durable_seq) v->durable_seq = h.durable_seq;
     if (v->data.size < sealed_size) {
-        problem(v, path, v->data.size, "the file is shorter than what was synced");
+        problem(v, path, v->data.size, "the file is shorter than its synced size");
         return;
     }
     if (after_broken && log_kind && v->seq < h.base_seq - 1) v->seq = h.base_seq - 1;
@@ -117,7 +117,7 @@ static void walk_segment(verifier *v, const char *path, uint64_t id, const manif
         status = frame_read(v->data.data, size, at, h.salt, &frame, &why);
         if (!status && log_kind && frame.seq != v->seq + 1) {
             status = VEL_E_CORRUPT;
-            why = "its sequence does not follow";
+            why = "unexpected sequence number";
         }
         if (status) break;
         verify_frame(v, path, v->data.data, &frame, &h);
@@ -179,7 +179,7 @@ static vel_status verify_all(verifier *v, vel_error *error) {
     vel_status status = manifest_load(v->directory, &v->m, error);
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_INVALID, 0, v->directory->path, 0,
-                        "there is no MANIFEST: this is not a database directory");
+                        "not a data directory (MANIFEST is missing)");
     if (status == VEL_E_CORRUPT) {
         problem(v, error->path, error->offset, error->what);
         return VEL_OK;
@@ -198,12 +198,12 @@ static vel_status verify_all(verifier *v, vel_error *error) {
     }
     /* Skip this check after other problems: a corrupt segment or run always loses documents. */
     if (!v->problems && v->documents_found != v->documents.size / sizeof(radix_item))
-        problem(v, v->directory->path, 0, "the runs name documents that are not in the log");
+        problem(v, v->directory->path, 0, "index files refer to documents missing from the log");
     if (v->seq < v->m.sealed_seq) v->seq = v->m.sealed_seq;
     status = verify_newer(v, error);
     if (!status && !v->broken && v->seq < v->durable_seq)
         problem(v, v->end_path[0] ? v->end_path : v->directory->path, v->end,
-                "frames that were synced are missing from the log");
+                "synced frames are missing from the log");
     return status;
 }
 
@@ -238,8 +238,8 @@ static vel_status find_manifest(verifier *v, bool *found, vel_error *error) {
     if (status) return status;
     if (!is_lost)
         return vel_fail(error, VEL_E_INVALID, 0, v->directory->path, 0,
-                        "there is no MANIFEST: this is not a database directory");
-    problem(v, path, 0, "the file is missing while log segments are there");
+                        "not a data directory (MANIFEST is missing)");
+    problem(v, path, 0, "the file is missing, but log segments exist");
     return VEL_OK;
 }
 

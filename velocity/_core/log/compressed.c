@@ -84,14 +84,14 @@ vel_status compressed_write(const uint8_t *segment, uint64_t size, uint64_t firs
 /* --- reading ---------------------------------------------------------------------------------- */
 
 static vel_status corrupt(const char *path, uint64_t at, const char *what, vel_error *error) {
-    return vel_fail(error, VEL_E_CORRUPT, 0, path, at, "damage in synced data: %s", what);
+    return vel_fail(error, VEL_E_CORRUPT, 0, path, at, "corrupt log data: %s", what);
 }
 
 static vel_status read_exactly(int fd, const char *path, uint64_t at, void *to, size_t size,
                                vel_error *error) {
     size_t got = 0;
     vel_status status = file_read(fd, path, at, to, size, &got, error);
-    return !status && got < size ? corrupt(path, at, "the file ends too early", error) : status;
+    return !status && got < size ? corrupt(path, at, "the file is truncated", error) : status;
 }
 
 /* Whether the blocks are contiguous, none exceeds its uncompressed size, and they end at the
@@ -125,12 +125,12 @@ static size_t item_size(uint32_t kind) {
 static vel_status read_footer(int fd, const char *path, uint64_t file_size, uint64_t salt,
                               uint8_t footer[COMPRESSED_FOOTER_SIZE], vel_error *error) {
     if (file_size < SEGMENT_HEADER_SIZE + COMPRESSED_FOOTER_SIZE)
-        return corrupt(path, file_size, "the file ends too early", error);
+        return corrupt(path, file_size, "the file is truncated", error);
     uint64_t at = file_size - COMPRESSED_FOOTER_SIZE;
     vel_status status = read_exactly(fd, path, at, footer, COMPRESSED_FOOTER_SIZE, error);
     if (status) return status;
     if (load_u64(footer + 16) != xxh3_64(footer, 16, salt) || !is_segment_size(load_u64(footer)))
-        return corrupt(path, at, "the footer does not check", error);
+        return corrupt(path, at, "invalid footer", error);
     return VEL_OK;
 }
 
@@ -142,7 +142,7 @@ vel_status compressed_open(int fd, const char *path, uint64_t file_size, uint32_
     uint64_t size = load_u64(footer), footer_at = file_size - COMPRESSED_FOOTER_SIZE;
     uint64_t count = block_count(size), table_size = (count + 1) * item_size(kind);
     if (footer_at < SEGMENT_HEADER_SIZE + table_size)
-        return corrupt(path, footer_at, "there is no room for the table of blocks", error);
+        return corrupt(path, footer_at, "the file is too small for its block table", error);
     uint64_t table_at = footer_at - table_size;
     vel_compressed *x = malloc(sizeof *x + (count + 1) * sizeof(compressed_block));
     if (!x) return VEL_E_NOMEM;
@@ -151,7 +151,7 @@ vel_status compressed_open(int fd, const char *path, uint64_t file_size, uint32_
     bool valid = !status && load_u64(footer + 8) == xxh3_64(x->blocks, table_size, salt);
     if (valid && kind == SEGMENT_COMPRESSED) widen(x);
     if (!status && !(valid && table_is_valid(x, table_at)))
-        status = corrupt(path, table_at, "the table of blocks does not check", error);
+        status = corrupt(path, table_at, "invalid block table", error);
     if (status) free(x);
     else *out = x;
     return status;
@@ -163,10 +163,10 @@ static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t 
     size_t plain = block_size(x->size, i);
     uint32_t at = x->blocks[i].at;
     if (block_checksum(compressed, size, x->salt, at) != x->blocks[i].checksum)
-        return corrupt(path, at, "a block does not check", error);
+        return corrupt(path, at, "block checksum mismatch", error);
     if (size == plain) memcpy(to, compressed, plain);
     else if (!lz_decompress(compressed, size, to, plain))
-        return corrupt(path, at, "a block cannot be unpacked", error);
+        return corrupt(path, at, "a block cannot be decompressed", error);
     return VEL_OK;
 }
 

@@ -121,7 +121,7 @@ vel_status directory_make(const char *path, vel_error *error) {
     struct stat st;
     if (RETRY_INTERRUPTED(stat(path, &st)) == 0) {
         if (S_ISDIR(st.st_mode)) return VEL_OK;
-        return vel_fail(error, VEL_E_IO, ENOTDIR, path, 0, "is a file and no directory");
+        return vel_fail(error, VEL_E_IO, ENOTDIR, path, 0, "not a directory");
     }
-    return file_fail(error, e, path, "make the directory");
+    return file_fail(error, e, path, "create the directory");
 }

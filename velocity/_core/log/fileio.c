@@ -35,14 +35,15 @@ static inline const char *text_filled(int status, const char *buffer) {
 
 static const char *errno_advice(int e) {
     switch (e) {
-    case ENOSPC: return "; free some space: 1 MiB is enough to open it and delete documents";
-    case EDQUOT: return "; raise the quota or free some space";
-    case EIO: return "; the disk failed: check it, then reopen";
-    case EROFS: return "; mount the file system writable";
+    case ENOSPC: return ". Free disk space: 1 MiB is enough to open the database and delete "
+                        "documents";
+    case EDQUOT: return ". Raise the quota or free disk space";
+    case EIO: return ". Check the disk, then reopen the database";
+    case EROFS: return ". Remount the file system read-write";
     case EACCES:
-    case EPERM: return "; check the owner and permissions";
+    case EPERM: return ". Check the file's owner and permissions";
     case EMFILE:
-    case ENFILE: return "; raise the limit of open files";
+    case ENFILE: return ". Raise the limit on open files";
     default: return "";
     }
 }
@@ -98,7 +99,7 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
 
 vel_status file_open_temporary(const char *path, int *fd, vel_error *error) {
     *fd = file_open_anonymous();
-    return *fd >= 0 ? VEL_OK : file_fail(error, errno, path, "make a file without a name");
+    return *fd >= 0 ? VEL_OK : file_fail(error, errno, path, "create a temporary file");
 }
 
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,
@@ -172,7 +173,7 @@ vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t siz
     /* On macOS F_FULLFSYNC covers only data written by system calls, so mapped pages must be
      * flushed first. Linux has a unified page cache. */
     if (map && RETRY_INTERRUPTED(msync(map, (size_t)size, MS_SYNC)) < 0)
-        return file_fail(error, errno, path, "hand on what was written to the mapped file");
+        return file_fail(error, errno, path, "sync the memory-mapped file");
 #endif
     return file_sync(fd, path, error);
 }
@@ -275,13 +276,13 @@ vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *err
     while (!e && ftruncate(fd, (off_t)size) < 0)
         if (errno != EINTR) e = errno;
     if (!call_end(&call, e)) return VEL_OK;
-    return file_fail(error, e, path, "set the file's size to %llu", (unsigned long long)size);
+    return file_fail(error, e, path, "resize the file to %llu bytes", (unsigned long long)size);
 }
 
 vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error) {
     struct stat st;
     if (RETRY_INTERRUPTED(fstat(fd, &st)) < 0)
-        return file_fail(error, errno, path, "learn the file's size");
+        return file_fail(error, errno, path, "get the file size");
     *size = (uint64_t)st.st_size;
     return VEL_OK;
 }
@@ -340,15 +341,15 @@ vel_status file_map(int fd, const char *path, uint64_t size, uint8_t **out, vel_
     }
     if (!call_end(&call, e)) return VEL_OK;
     if (e == ENODEV || e == EINVAL)
-        return file_fail(error, e, path, "map the file, since its file system has no shared "
-                         "mappings; put the database on a local disk");
-    return file_fail(error, e, path, "map %llu bytes", (unsigned long long)size);
+        return file_fail(error, e, path, "memory-map the file (the database must be on a file "
+                                         "system with shared mappings, such as a local disk)");
+    return file_fail(error, e, path, "memory-map %llu bytes", (unsigned long long)size);
 }
 
 vel_status file_remap(int fd, const char *path, uint64_t size, uint8_t *map,
                       vel_error *error) {
     int e = map_shared(fd, map, size, &map);
-    if (e) return file_fail(error, e, path, "map %llu bytes again", (unsigned long long)size);
+    if (e) return file_fail(error, e, path, "remap %llu bytes", (unsigned long long)size);
     mapped_restored(map);
     return VEL_OK;
 }
@@ -424,10 +425,10 @@ vel_status file_load(const vel_directory *in, const char *path, uint64_t size_ma
     status = file_size(fd, path, &size, error);
     if (status == VEL_OK && size > size_max)
         status = vel_fail(error, VEL_E_TOO_LARGE, 0, path, size_max,
-                          "the file has %llu bytes, more than the %llu it may have",
+                          "the file has %llu bytes, which exceeds the limit of %llu",
                           (unsigned long long)size, (unsigned long long)size_max);
     if (status == VEL_OK && buffer_reserve(out, (size_t)size) != VEL_OK)
-        status = vel_fail(error, VEL_E_NOMEM, 0, path, 0, "no memory for %llu bytes",
+        status = vel_fail(error, VEL_E_NOMEM, 0, path, 0, "cannot allocate %llu bytes",
                           (unsigned long long)size);
     if (status == VEL_OK && size)
         status = file_read(fd, path, 0, out->data + out->size, (size_t)size, &got, error);

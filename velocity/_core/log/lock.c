@@ -70,8 +70,8 @@ static vel_status owner_store(int fd, const char *path, bool synced, vel_error *
         text[left - 1] = 0;
         char *rest = strstr(text, SYNCED);
         if (rest) *rest = 0;
-        vel_report(REPORT_WARNING, path, "taken over: its last owner, process %s, did not close "
-                   "the database", text);
+        vel_report(REPORT_WARNING, path, "the previous owner (process %s) did not close the "
+                                         "database. Taking over its lock", text);
     }
     size_t size = owner_format(text, sizeof text, synced);
     vel_status status = file_truncate(fd, path, 0, error);

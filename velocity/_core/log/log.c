@@ -143,7 +143,8 @@ uint64_t log_disk_usage(const vel_log *log) {
 void log_fail(vel_log *log, const vel_error *error) {
     if (atomic_get_acquire(&log->failed)) return;
     log->failed_errno = error->sys_errno ? error->sys_errno : EIO;
-    snprintf(log->failed_text, sizeof log->failed_text, "%.250s; read-only until reopened",
+    snprintf(log->failed_text, sizeof log->failed_text,
+             "%.250s. The database is read-only until reopened",
              error->what);
     atomic_set_release(&log->failed, 1);
     vel_report(REPORT_ERROR, error->path[0] ? error->path : log->directory->path, "%s",
@@ -154,7 +155,8 @@ void log_set_read_only(vel_log *log) { atomic_set_release(&log->failed, LOG_READ
 
 vel_status log_refuse(const vel_log *log, vel_error *error) {
     if (atomic_get_acquire(&log->failed) == LOG_READ_ONLY)
-        return vel_fail(error, VEL_E_READ_ONLY, 0, log->directory->path, 0, "it is only read");
+        return vel_fail(error, VEL_E_READ_ONLY, 0, log->directory->path, 0,
+                        "the database is read-only");
     return vel_fail(error, VEL_E_FAILED, log->failed_errno, log->directory->path, 0, "%s",
                     log->failed_text);
 }
@@ -194,7 +196,7 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
     *tails = malloc((*count + 1) * sizeof **tails);
     if (!*out || !*tails)
         status = vel_fail(error, VEL_E_NOMEM, 0, log->directory->path, 0,
-                          "no memory to sync the log");
+                          "out of memory while syncing the log");
     for (uint32_t i = 0; !status && i < *count; i++) {
         (*out)[i] = log->list[first + i];
         (*tails)[i] = (*out)[i]->tail;
@@ -203,7 +205,7 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
     return status;
 }
 
-#define REMOVED "the log was removed while it was open"
+#define REMOVED "the log file was removed while the database was open"
 
 /* Syncing an unlinked file succeeds, but its data is lost, so check the link count. */
 static vel_status check_linked(const vel_segment *s, vel_error *error) {
@@ -274,7 +276,7 @@ static void record_sync_result(vel_log *log, pthread_mutex_t *commit_lock, vel_s
     if (status && !transient) log_fail(log, error);
     if (!transient && !log->unsynced_text[0]) return;
     if (transient && !log->unsynced_text[0])
-        vel_report(REPORT_WARNING, error->path, "%s; it is tried again", error->what);
+        vel_report(REPORT_WARNING, error->path, "%s. The sync will be retried", error->what);
     pthread_mutex_lock(commit_lock);
     snprintf(log->unsynced_text, sizeof log->unsynced_text, "%s", transient ? error->what : "");
     pthread_mutex_unlock(commit_lock);

@@ -201,8 +201,9 @@ static bool must_seal_first(const vel_log *log) {
 vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                        vel_error *error) {
     if (size > SEGMENT_SIZE_MAX - SEGMENT_HEADER_SIZE)
-        return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0, "a batch of %llu bytes is larger than "
-                        "a log segment may be (1 GiB); split it", (unsigned long long)size);
+        return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0,
+                        "a batch must be at most 1 GiB, got %llu bytes. Split it into smaller ones",
+                        (unsigned long long)size);
     if (nonblock) return VEL_BUSY;
     vel_segment *s = log->active;
     bool begins = !s || s->tail + size > s->map_size;
@@ -215,7 +216,7 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
     /* The disk accepts write calls, but mapped writes to the same pages keep failing. */
     if (!status && log->lost_seq == log->seq && log->lost_stores >= STORES_MAX) {
         log->lost_stores = 0;
-        status = file_fail(error, ENOSPC, log->active->path, "write to the log's mapped file");
+        status = file_fail(error, ENOSPC, log->active->path, "write to the memory-mapped log");
     }
     if (status) {
         if (status == VEL_E_IO && error) {
@@ -236,7 +237,7 @@ vel_status log_recover_store(vel_log *log, vel_error *error) {
     if (!status) status = file_size(s->fd, s->path, &bytes, error);
     if (!status && bytes < s->tail)
         status = vel_fail(error, VEL_E_IO, EIO, s->path, 0,
-                          "the log was cut short by another program while it was open");
+                          "the log was truncated by another program while the database was open");
     if (status) {
         log_fail(log, error);
         return status;

@@ -24,23 +24,23 @@ void manifest_free_collection(manifest_collection *c) {
 static const char *collection_check(const vel_manifest *m, const manifest_collection *c) {
     size_t used;
     const char *why;
-    if (c->id >= m->next_collection_id) return "a collection's id is not below the next one";
-    if (c->level > 3) return "unknown consistency level: written by a newer version";
+    if (c->id >= m->next_collection_id) return "collection id out of range";
+    if (c->level > 3) return "unknown consistency level (written by a newer version)";
     if (c->metadata_size > METADATA_SIZE_MAX) return "a collection's metadata is too large";
     if (c->names_size == 0) return NULL;
     if (define_check(c->names, c->names_size, &used, &why) != VEL_OK) return why;
     if (load_u32(c->names) != 1) return "the field names do not begin with number 1";
-    return used == c->names_size ? NULL : "bytes after the field names";
+    return used == c->names_size ? NULL : "unexpected data after the field names";
 }
 
 static const char *segment_check(const vel_manifest *m, const manifest_segment *s) {
     if (s->first >= m->next_address && m->next_address)
-        return "a segment's address is not below the next one";
+        return "segment address out of range";
     if (m->next_address && s > m->segments && s->first <= s[-1].first)
-        return "the segments are not in the order of their addresses";
-    if (s->id >= m->next_segment_id) return "a segment's id is not below the next one";
+        return "the segments are not sorted by address";
+    if (s->id >= m->next_segment_id) return "segment id out of range";
     if (!segment_kind_known(s->kind))
-        return "unknown kind of segment: written by a newer version";
+        return "unknown segment type (written by a newer version)";
     return s->size <= SEGMENT_SIZE_MAX ? NULL : "a segment is larger than 1 GiB";
 }
 
@@ -170,7 +170,7 @@ static void reader_fail(reader *r, vel_status status, const char *why) {
 
 static const uint8_t *get_bytes(reader *r, size_t size) {
     if (r->status || (size_t)(r->end - r->at) < size) {
-        reader_fail(r, VEL_E_CORRUPT, "the manifest is cut off");
+        reader_fail(r, VEL_E_CORRUPT, "the manifest is truncated");
         return NULL;
     }
     r->at += size;
@@ -191,7 +191,7 @@ static void get_string(reader *r, uint8_t **out, uint32_t *size) {
     if (!from || n == 0) return;
     *out = malloc(n);
     if (!*out) {
-        reader_fail(r, VEL_E_NOMEM, "no memory for the manifest");
+        reader_fail(r, VEL_E_NOMEM, "out of memory while reading the manifest");
         return;
     }
     memcpy(*out, from, n);
@@ -203,11 +203,11 @@ static void get_string(reader *r, uint8_t **out, uint32_t *size) {
 static void *get_list(reader *r, uint32_t count, size_t item_size, size_t encoded_min) {
     if (count == 0 || r->status) return NULL;
     if (count > (size_t)(r->end - r->at) / encoded_min) {
-        reader_fail(r, VEL_E_CORRUPT, "a count is larger than the manifest");
+        reader_fail(r, VEL_E_CORRUPT, "an item count exceeds the size of the manifest");
         return NULL;
     }
     void *list = calloc(count, item_size);
-    if (!list) reader_fail(r, VEL_E_NOMEM, "no memory for the manifest");
+    if (!list) reader_fail(r, VEL_E_NOMEM, "out of memory while reading the manifest");
     return list;
 }
 
@@ -264,20 +264,20 @@ static void read_payload(reader *r, vel_manifest *m, uint32_t format) {
     m->next_segment_id = get_u64(r);
     m->next_collection_id = get_u32(r);
     m->clean = get_u32(r);
-    if (m->clean > 1) reader_fail(r, VEL_E_CORRUPT, "unknown flags: written by a newer version");
+    if (m->clean > 1) reader_fail(r, VEL_E_CORRUPT, "unknown flags (written by a newer version)");
     m->sealed_seq = get_u64(r);
     m->durable_seq = get_u64(r);
     m->last_stamp = (int64_t)get_u64(r);
     m->checkpoint = get_u64(r);
     if (m->checkpoint && !m->clean)
-        reader_fail(r, VEL_E_CORRUPT, "a checkpoint of a database that was not closed");
+        reader_fail(r, VEL_E_CORRUPT, "unexpected checkpoint: the database was not closed cleanly");
     if (format > 1 && !(m->next_address = get_u64(r)))
         reader_fail(r, VEL_E_CORRUPT, "the next address is missing");
     read_collections(r, m);
     read_segments(r, m, format);
     if (r->status) return;
     r->item = r->at;
-    if (r->at != r->end) reader_fail(r, VEL_E_CORRUPT, "bytes after the manifest's end");
+    if (r->at != r->end) reader_fail(r, VEL_E_CORRUPT, "unexpected data after the manifest");
 }
 
 /* Returns NULL if the header is valid, with the payload's format and offset in *format and *begin.
@@ -285,24 +285,24 @@ static void read_payload(reader *r, vel_manifest *m, uint32_t format) {
 static const char *header_check(const uint8_t *data, size_t size, uint32_t *format, size_t *begin,
                                 uint64_t *where) {
     *where = 0;
-    if (size < HEADER_SIZE_1) return "the manifest's header is cut off";
-    if (memcmp(data, MANIFEST_MAGIC, 8) != 0) return "not a manifest: wrong magic";
+    if (size < HEADER_SIZE_1) return "the manifest header is truncated";
+    if (memcmp(data, MANIFEST_MAGIC, 8) != 0) return "not a manifest (wrong magic number)";
     *where = 8;
     *format = load_u32(data + 8);
     if (*format > MANIFEST_FORMAT)
-        return "the manifest has a newer format version: open it with the version of VelocityDB "
-               "that wrote it";
+        return "the manifest has a newer format version. Open the database with the version of "
+               "VelocityDB that wrote it";
     if (!*format) return "the manifest's format version is unknown";
     *begin = *format == 1 ? HEADER_SIZE_1 : MANIFEST_HEADER_SIZE;
     *where = 12;
     uint32_t payload = load_u32(data + 12);
     if (size < *begin || payload > size - *begin || (*format == 1 && payload < size - *begin))
-        return "the manifest does not have its size";
+        return "the size of the manifest does not match its header";
     if (load_u64(data + 16) != xxh3_64(data + *begin, payload, payload))
-        return "the manifest's checksum does not match";
+        return "manifest checksum mismatch";
     *where = HEADER_SIZE_1;
     if (*format > 1 && !all_zero(data + HEADER_SIZE_1, data + manifest_slot(0)))
-        return "bytes of the manifest's header that must be zero are not";
+        return "reserved bytes in the manifest header are not zero";
     return NULL;
 }
 
@@ -334,7 +334,7 @@ static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c)
     if (i == m->collection_count) {
         manifest_collection *more = realloc(m->collections, (i + (size_t)1) * sizeof *more);
         if (!more) {
-            reader_fail(r, VEL_E_NOMEM, "no memory for the manifest");
+            reader_fail(r, VEL_E_NOMEM, "out of memory while reading the manifest");
             return;
         }
         m->collections = more;
@@ -342,7 +342,7 @@ static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c)
     } else if (m->collections[i].id == c->id) {
         manifest_free_collection(&m->collections[i]);
     } else {
-        reader_fail(r, VEL_E_CORRUPT, "a collection that was dropped was changed");
+        reader_fail(r, VEL_E_CORRUPT, "a manifest entry changes a dropped collection");
         return;
     }
     m->collections[i] = *c;
@@ -352,7 +352,7 @@ static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c)
 static void apply_dropped(reader *r, vel_manifest *m, uint32_t id) {
     uint32_t i = position_of(m, id);
     if (i == m->collection_count || m->collections[i].id != id) {
-        reader_fail(r, VEL_E_CORRUPT, "a collection that is not there was dropped");
+        reader_fail(r, VEL_E_CORRUPT, "a manifest entry drops an unknown collection");
         return;
     }
     manifest_free_collection(&m->collections[i]);
@@ -374,7 +374,7 @@ static void read_entries(reader *r, vel_manifest *m, const uint8_t *data, size_t
     uint64_t begin = at, durable = entries_durable(data);
     m->whole = at == size;
     r->item = data + at;
-    if (m->clean && !m->whole) reader_fail(r, VEL_E_CORRUPT, "bytes after the manifest's end");
+    if (m->clean && !m->whole) reader_fail(r, VEL_E_CORRUPT, "unexpected data after the manifest");
     while (!r->status && at < size && entry_is_valid(data, size, at)) {
         uint32_t length = load_u32(data + at), kind = load_u32(data + at + 4);
         r->item = data + at;
@@ -391,15 +391,15 @@ static void read_entries(reader *r, vel_manifest *m, const uint8_t *data, size_t
             uint32_t id = get_u32(r);
             if (!r->status) apply_dropped(r, m, id);
         } else {
-            reader_fail(r, VEL_E_CORRUPT, "an entry of unknown kind: written by a newer version");
+            reader_fail(r, VEL_E_CORRUPT, "unknown entry type (written by a newer version)");
         }
         if (!r->status && r->at != r->end)
-            reader_fail(r, VEL_E_CORRUPT, "an entry of the manifest is longer than what it holds");
+            reader_fail(r, VEL_E_CORRUPT, "a manifest entry is longer than its contents");
         at += length;
     }
     if (r->status || at - begin >= durable) return;
     r->item = data + at;
-    reader_fail(r, VEL_E_CORRUPT, "an entry of the manifest that was on disk is damaged");
+    reader_fail(r, VEL_E_CORRUPT, "a synced manifest entry is corrupt");
 }
 
 void manifest_reseal(uint8_t *data, size_t size) {

@@ -16,8 +16,8 @@ bool manifest_exists(const vel_directory *in) { return file_exists(in, "MANIFEST
 vel_status manifest_check_exists(const vel_directory *in, vel_error *error) {
     if (vel_likely(manifest_exists(in))) return VEL_OK;
     return vel_fail(error, VEL_E_IO, ENOENT, in->path, 0,
-                    "the database was removed while it was open: nothing can be written; what can "
-                    "still be read may be put into a new one");
+                    "cannot write: the database was removed while it was open. Copy the documents "
+                    "that are still readable to a new database");
 }
 
 vel_status manifest_open(const vel_directory *in, manifest_file *file, vel_error *error) {
@@ -52,7 +52,8 @@ vel_status manifest_read(const vel_directory *in, const manifest_file *file, vel
                         "the file must have at most %llu bytes, got %llu",
                         (unsigned long long)MANIFEST_SIZE_MAX, (unsigned long long)size);
     uint8_t *data = malloc((size_t)size + sizeof file->header);
-    if (!data) return vel_fail(error, VEL_E_NOMEM, 0, path, 0, "no memory to read the manifest");
+    if (!data) return vel_fail(error, VEL_E_NOMEM, 0, path, 0,
+                               "out of memory while reading the manifest");
     status = file_read(file->fd, path, 0, data, (size_t)size, &got, error);
     memcpy(data, file->header, sizeof file->header);
     if (!status && (status = manifest_decode(data, got, out, &where, &why)))
@@ -150,7 +151,8 @@ vel_status manifest_append(const vel_directory *in, manifest_tail *tail,
     if (!tail->end || tail->end - tail->begin > most) return VEL_NOT_FOUND;
     vel_status status = manifest_path(path, in, error);
     if (!status && manifest_encode_entry(c, dropped, tail->checksum, tail->end, &entry))
-        status = vel_fail(error, VEL_E_NOMEM, 0, path, 0, "no memory to write the manifest");
+        status = vel_fail(error, VEL_E_NOMEM, 0, path, 0,
+                          "out of memory while writing the manifest");
     if (!status) status = append(in, path, tail, &entry, in_place, error);
     if (status && *in_place) {
         *tail = (manifest_tail){0};

@@ -55,19 +55,20 @@ bool segment_header_torn(const uint8_t *from, size_t size) {
 
 vel_status segment_header_read(const uint8_t *from, size_t size, segment_header *out,
                                const char **why) {
-    if (size < SEGMENT_HEADER_SIZE) return reject(why, "the segment's header is cut off");
-    if (memcmp(from, SEGMENT_MAGIC, 8) != 0) return reject(why, "not a segment: wrong magic");
+    if (size < SEGMENT_HEADER_SIZE) return reject(why, "the segment header is truncated");
+    if (memcmp(from, SEGMENT_MAGIC, 8) != 0)
+        return reject(why, "not a log segment (wrong magic number)");
     if (segment_header_torn(from, size))
-        return reject(why, "the segment header's checksum does not match");
+        return reject(why, "segment header checksum mismatch");
     uint32_t format = load_u32(from + 8);
     if (format < 1 || format > SEGMENT_FORMAT)
-        return reject(why, "the segment has another format version: open it with the version "
+        return reject(why, "unsupported segment format version. Open the database with the version "
                            "of VelocityDB that wrote it");
     out->kind = load_u32(from + 12);
     if (!segment_kind_known(out->kind))
-        return reject(why, "the segment is of unknown kind: written by a newer version");
+        return reject(why, "unknown segment type (written by a newer version)");
     if ((format == 1 && load_u64(from + 56)) || !all_zero(from + 96, from + SEGMENT_HEADER_SIZE))
-        return reject(why, "bytes of the segment's header that must be zero are not");
+        return reject(why, "reserved bytes in the segment header are not zero");
     out->id = load_u64(from + 16);
     out->base_seq = load_u64(from + 24);
     out->durable_seq = load_u64(from + 32);
@@ -90,13 +91,14 @@ static uint32_t op_checksum(const uint8_t *p, uint32_t size, uint64_t salt) {
 }
 
 vel_status define_check(const uint8_t *payload, size_t size, size_t *used, const char **why) {
-    if (size < 8) return reject(why, "the field names are cut off");
+    if (size < 8) return reject(why, "the field names are truncated");
     uint32_t first = load_u32(payload), count = load_u32(payload + 4);
     if (first == 0 || first > NAMES_MAX || count > NAMES_MAX + 1 - first)
-        return reject(why, "the numbers of the field names are not in 1..65535");
+        return reject(why, "field name numbers are outside the range 1 to 65535");
     const uint8_t *p = payload + 8, *end = payload + size;
     for (uint32_t i = 0; i < count; i++) {
-        if (p == end || (size_t)(end - p) <= *p) return reject(why, "the field names are cut off");
+        if (p == end || (size_t)(end - p) <= *p)
+            return reject(why, "the field names are truncated");
         p += 1 + *p;
     }
     *used = (size_t)(p - payload);
@@ -109,7 +111,7 @@ static vel_status payload_check(const segment_op *op, const char **why) {
     vel_status status;
     if (op->kind == OP_SKIP) {
         if (op->payload_size != OP_SIZE_MIN - OP_HEADER_SIZE || load_u64(op->payload + 8))
-            return reject(why, "an operation that skips addresses holds more than that");
+            return reject(why, "an address gap operation has unexpected data");
         return VEL_OK;
     }
     if (op->kind == OP_DEFINE) {
@@ -120,13 +122,13 @@ static vel_status payload_check(const segment_op *op, const char **why) {
             used = record_size(op->payload);
             bool tombstone = record_flags(op->payload) & RECORD_TOMBSTONE;
             if (tombstone != (op->kind == OP_DELETE))
-                return reject(why, tombstone ? "a put of a tombstone"
-                                             : "a delete whose record is no tombstone");
+                return reject(why, tombstone ? "a put operation contains a tombstone"
+                                             : "a delete operation has no tombstone");
         }
     }
     if (status) return status;
     if (vel_align8(used) != op->payload_size)
-        return reject(why, "the operation is larger than what it holds");
+        return reject(why, "the operation is larger than its contents");
     if (!all_zero(op->payload + used, op->payload + op->payload_size))
         return reject(why, "the operation's padding is not zero");
     return VEL_OK;
@@ -135,16 +137,16 @@ static vel_status payload_check(const segment_op *op, const char **why) {
 vel_status op_read(const uint8_t *p, const uint8_t *end, uint64_t salt, segment_op *out,
                    const char **why) {
     size_t left = (size_t)(end - p);
-    if (left < OP_HEADER_SIZE) return reject(why, "the operation's header is cut off");
+    if (left < OP_HEADER_SIZE) return reject(why, "the operation header is truncated");
     uint32_t size = load_u32(p);
     if (size < OP_SIZE_MIN || size > OP_SIZE_MAX || size % 8)
-        return reject(why, "the operation's size is impossible");
-    if (size > left) return reject(why, "the operation runs past the end of its frame");
+        return reject(why, "invalid operation size");
+    if (size > left) return reject(why, "the operation extends past the end of its frame");
     op_view(p, out);
     if (out->checksum != op_checksum(p, size, salt))
-        return reject(why, "the operation's checksum does not match");
+        return reject(why, "operation checksum mismatch");
     if (out->kind < OP_PUT || out->kind > OP_SKIP)
-        return reject(why, "the operation is of unknown kind: written by a newer version");
+        return reject(why, "unknown operation type (written by a newer version)");
     return payload_check(out, why);
 }
 
@@ -209,17 +211,17 @@ vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t 
     memset(out, 0, sizeof *out);
     out->at = at;
     if (at >= size) return VEL_END;
-    if (at % 8) return reject_at(out, at, why, "a frame at an offset that is no multiple of 8");
+    if (at % 8) return reject_at(out, at, why, "the frame offset is not a multiple of 8");
     const uint8_t *frame = data + at;
     if (size - at < FRAME_HEADER_SIZE) {
         if (all_zero(frame, data + size)) return VEL_END;
-        return reject_at(out, at, why, "the frame's header is cut off");
+        return reject_at(out, at, why, "the frame header is truncated");
     }
     uint32_t length = length_get(frame);
     if (length == 0) return VEL_END;
     if (length < FRAME_HEADER_SIZE || length % 8)
-        return reject_at(out, at, why, "the frame's length is impossible");
-    if (length > size - at) return reject_at(out, at, why, "the frame runs past the end");
+        return reject_at(out, at, why, "invalid frame length");
+    if (length > size - at) return reject_at(out, at, why, "the frame is truncated");
     uint32_t count = load_u32(frame + 16), lag = load_u32(frame + 20);
     uint64_t seq = load_u64(frame + 8), h = checksum_begin(frame, salt);
     const uint8_t *p = frame + FRAME_HEADER_SIZE, *end = frame + length;
@@ -232,9 +234,9 @@ vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t 
     }
     if (p != end) return reject_at(out, at, why, "the frame is longer than its operations");
     if (load_u32(frame + 4) != (uint32_t)h)
-        return reject_at(out, at, why, "the frame's checksum does not match");
+        return reject_at(out, at, why, "frame checksum mismatch");
     if (lag != FRAME_LAG_MAX && lag > seq)
-        return reject_at(out, at, why, "the frame's lag is larger than its sequence");
+        return reject_at(out, at, why, "the frame's lag exceeds its sequence number");
     out->seq = seq;
     out->durable_seq = lag == FRAME_LAG_MAX ? 0 : seq - lag;
     out->length = length;

@@ -92,8 +92,8 @@ VEL_INLINE bool segment_was_listed(const segment_header *h) {
     return h->kind == SEGMENT_LOG && h->durable_seq >= h->base_seq;
 }
 #define BACKUP_ADVICE                                                                              \
-    "if a backup was copied over existing files, copy it into an empty directory instead"
-#define SEGMENT_TOO_NEW "MANIFEST is older than this file; " BACKUP_ADVICE
+    "If a backup was copied over existing files, copy it into an empty directory instead"
+#define SEGMENT_TOO_NEW "MANIFEST is older than this file. " BACKUP_ADVICE
 /* Whether the header is truncated or has a bad checksum. If the manifest does not list the segment,
  * a crash interrupted its creation, and nothing in it was synced. */
 bool segment_header_torn(const uint8_t *from, size_t size);

@@ -112,14 +112,14 @@ static vel_status open_file(vel_segment *s, vel_error *error) {
     do status = file_open(f->directory, s->path, O_RDONLY, &s->fd, error);
     while (status && (error->sys_errno == EMFILE || error->sys_errno == ENFILE) && close_one(f));
     if (status && error->sys_errno == ENOENT)
-        return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0, "the file was removed while the "
-                        "database was open; open the database again");
+        return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0,
+                        "the file was removed while the database was open. Reopen the database");
     if (!status) status = file_size(s->fd, s->path, &size, error);
     if (!status) status = file_read(s->fd, s->path, 0, bytes, sizeof bytes, &got, error);
     if (!status && (segment_header_read(bytes, got, &h, &why) || h.id != s->id ||
                     h.salt != s->salt || h.kind != s->kind))
         status = vel_fail(error, VEL_E_CORRUPT, 0, s->path, 0,
-                          "the file was damaged or replaced while the database was open");
+                          "the file was corrupted or replaced while the database was open");
     if (!status && segment_kind_compressed(s->kind))
         status = compressed_open(s->fd, s->path, size, s->kind, s->salt, &s->compressed, error);
     if (status) close_file(s);

@@ -7,9 +7,6 @@
 #include "python/pytime.h"
 #include "value/value_write.h"
 
-#define ALLOWED "None, bool, int (64-bit signed), float, str, bytes, aware datetime, list, tuple " \
-                "and dict with str keys; `default` makes others into these"
-
 /* Bytes reserved at once for a field: its number, its tag and the widest fixed payload. */
 #define FIELD_RESERVE 32
 
@@ -39,7 +36,7 @@ static int encode_fields(encoder *e, PyObject *dict);
 
 int pycodec_init(PyObject *error) {
     if (PyInterpreterState_Get() != PyInterpreterState_Main()) {
-        PyErr_SetString(PyExc_ImportError, "velocity works in the main interpreter only");
+        PyErr_SetString(PyExc_ImportError, "velocity does not support subinterpreters");
         return -1;
     }
     PyObject *module = PyImport_ImportModule("collections.abc");
@@ -87,10 +84,12 @@ static int reject(const encoder *e, const char *format, ...) {
 }
 
 static int reject_type(const encoder *e, PyObject *value) {
-    if (pytime_is_missing(value)) return reject(e, "%S stands for no value: store None", value);
+    if (pytime_is_missing(value))
+        return reject(e, "the missing value %S is not supported. Use None", value);
     if (pytime_check(value))
-        return reject(e, "a datetime must say its time zone: add one, such as timezone.utc");
-    return reject(e, "a value of type '%.100s' cannot be stored; allowed are " ALLOWED,
+        return reject(e, "naive datetimes are not supported. Use datetime.now(timezone.utc) or set "
+                         "tzinfo");
+    return reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",
                   Py_TYPE(value)->tp_name);
 }
 
@@ -100,7 +99,7 @@ static int grow(encoder *e, size_t more) {
     vel_buffer *out = e->out;
     out->size = (size_t)(e->p - out->data);
     if (out->size - e->start > BODY_SIZE_MAX || more > BODY_SIZE_MAX + FIELD_RESERVE)
-        return reject(&(encoder){0}, "a document may take at most %u bytes, and this takes more",
+        return reject(&(encoder){0}, "the document is too large: it must be at most %u bytes",
                       BODY_SIZE_MAX);
     if (buffer_reserve(out, more) != VEL_OK) {
         PyErr_NoMemory();
@@ -119,7 +118,8 @@ static int encode_int(encoder *e, PyObject *value) {
     int overflow;
     int64_t v = PyLong_AsLongLongAndOverflow(value, &overflow);
     if (overflow)
-        return reject(e, "an int must be from -2**63 to 2**63-1; store a larger one as a str");
+        return reject(e, "integers must be between -2**63 and 2**63-1. Store larger values as "
+                         "strings");
     if (v == -1 && PyErr_Occurred()) return -1;
     e->p = int_write(e->p, v);
     return 0;
@@ -155,7 +155,7 @@ static int encode_wide_text(encoder *e, PyObject *value) {
     for (Py_ssize_t i = 0; i < length; i++) {
         uint32_t c = PyUnicode_READ(kind, data, i);
         if (c >= 0xD800 && c <= 0xDFFF)
-            return reject(e, "a str must be valid Unicode; it has a lone surrogate at position %zd",
+            return reject(e, "strings must be valid Unicode, got a lone surrogate at position %zd",
                           i);
         size += 1u + (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
     }
@@ -230,7 +230,7 @@ static int encode_items(encoder *e, PyObject *list) {
         if (failed) return -1;
     }
     if (here.index != count || PySequence_Fast_GET_SIZE(list) != count)
-        return reject(e, "the list was changed while it was being stored");
+        return reject(e, "the list was modified while it was being stored");
     e->top = here.up;
     return 0;
 }
@@ -251,8 +251,8 @@ static int encode_object(encoder *e, PyObject *value) {
 /* Encode a container, preceded by its tag and size. Requires: FIELD_RESERVE bytes reserved. */
 static int encode_nested(encoder *e, PyObject *value, bool list) {
     if (e->depth == VALUE_DEPTH_MAX)
-        return reject(e, "lists and dicts may be nested at most %d deep (is one inside itself?)",
-                      VALUE_DEPTH_MAX);
+        return reject(e, "lists and dicts must be nested at most %d levels deep. Check for a "
+                         "circular reference", VALUE_DEPTH_MAX);
     e->depth++;
     *e->p = list ? TAG_LIST8 : TAG_OBJECT8;
     e->p += 2;
@@ -319,10 +319,10 @@ static int encode_value(encoder *e, PyObject *value) {
 static int reject_name(encoder *e, PyObject *key) {
     if (e->top) e->top = e->top->up;  /* the path ends at the dict that holds the name */
     if (!PyUnicode_Check(key))
-        return reject(e, "field names must be str, not '%.100s'", Py_TYPE(key)->tp_name);
+        return reject(e, "field names must be strings, got %.100s", Py_TYPE(key)->tp_name);
     if (!PyErr_ExceptionMatches(PyExc_UnicodeEncodeError)) return -1;
     PyErr_Clear();
-    return reject(e, "the field name %R is not valid Unicode: it has a lone surrogate", key);
+    return reject(e, "field names must be valid Unicode, got a lone surrogate in %R", key);
 }
 
 /* Encode a name whose str is not cached yet, or that is written inline. Names that begin with $
@@ -335,8 +335,8 @@ static int encode_new_name(encoder *e, PyObject *key) {
     bool dollar = PyUnicode_GET_LENGTH(key) && PyUnicode_READ_CHAR(key, 0) == '$';
     if (dollar && !e->depth) {
         e->top = NULL;
-        return reject(e, "%.200U: the name of a document's field may not begin with $; only "
-                      "`update` takes operators", key);
+        return reject(e, "top-level field names must not start with $, got '%.200U'. Use update() "
+                         "to apply operators", key);
     }
 #ifdef Py_GIL_DISABLED
     e->ran_python = true;  /* interning may block, which releases the dict's lock */
@@ -409,7 +409,7 @@ static int walk_fields(encoder *e, PyObject *dict, frame *here) {
     e->last = last;
     e->top = here->up;
     if (vel_unlikely(written != count || PyDict_GET_SIZE(dict) != count))
-        return reject(e, "the dict was changed while it was being stored");
+        return reject(e, "the dict was modified while it was being stored");
     return 0;
 }
 
@@ -429,7 +429,7 @@ static int encode_top(encoder *e, PyObject *fields) {
     int mapping = PyDict_Check(fields) ? 1 : PyObject_IsInstance(fields, mapping_type);
     if (mapping < 0) return -1;
     if (!mapping)
-        return reject(e, "the fields of a document must be a dict or another Mapping, not '%.100s'",
+        return reject(e, "fields must be a dict or another Mapping, got %.100s",
                       Py_TYPE(fields)->tp_name);
     return encode_mapping(e, fields);
 }
@@ -455,7 +455,8 @@ static int encode_end(encoder *e, int failed) {
     if (!failed && e->ran_python && body_validate(out->data + start, out->size - start,
                                                   names_count(e->names), &where, &why))
         failed = reject(&(encoder){0},
-                        "it has a field twice, or was changed while it was being stored");
+                        "the document has a duplicate field, or was modified while it was being "
+                        "stored");
     if (failed) out->size = start;
     return failed;
 }

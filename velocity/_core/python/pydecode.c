@@ -30,7 +30,7 @@ static PyObject *decode_list(decoder *d, const uint8_t *p, const uint8_t *end) {
     uint32_t count;
     p = varint_read(p, end, &count);
     /* An element takes at least one byte, so a corrupt count cannot cause a large allocation. */
-    if (!p || count > (size_t)(end - p)) return malformed("a bad count of elements");
+    if (!p || count > (size_t)(end - p)) return malformed("invalid element count");
     PyObject *list = PyList_New(count);
     if (!list) return NULL;
     for (uint32_t i = 0; i < count; i++) {
@@ -49,13 +49,13 @@ static PyObject *decode_list(decoder *d, const uint8_t *p, const uint8_t *end) {
 static PyObject *decode_name(decoder *d, const uint8_t **p, const uint8_t *end) {
     uint32_t number, size;
     const uint8_t *at = varint_read(*p, end, &number);
-    if (!at || number > d->name_count) return malformed("an unknown field number");
+    if (!at || number > d->name_count) return malformed("unknown field number");
     if (number) {
         *p = at;
         return Py_XNewRef(pynames_object(d->names, number));
     }
     at = varint_read(at, end, &size);
-    if (!at || (size_t)(end - at) < size) return malformed("a bad field name");
+    if (!at || (size_t)(end - at) < size) return malformed("invalid field name");
     *p = at + size;
     return PyUnicode_DecodeUTF8((const char *)at, size, "strict");
 }
@@ -109,7 +109,7 @@ static PyObject *decode_fields(decoder *d, const uint8_t *p, const uint8_t *end)
     uint32_t count;
     PyObject *dict = NULL;
     p = varint_read(p, end, &count);
-    if (!p) return malformed("a bad count of fields");
+    if (!p) return malformed("invalid field count");
     if (count && count <= SHAPE_FIELDS_MAX) {
         int done = decode_shaped(d, p, end, count, &dict);
         if (done) return dict;
@@ -118,7 +118,7 @@ static PyObject *decode_fields(decoder *d, const uint8_t *p, const uint8_t *end)
 }
 
 static PyObject *decode_nested(decoder *d, const uint8_t *p, const uint8_t *end, bool list) {
-    if (d->depth == VALUE_DEPTH_MAX) return malformed("nested too deep");
+    if (d->depth == VALUE_DEPTH_MAX) return malformed("nested too deeply");
     d->depth++;
     PyObject *value = list ? decode_list(d, p, end) : decode_fields(d, p, end);
     d->depth--;
@@ -168,7 +168,7 @@ static PyObject *decode_other(decoder *d, const uint8_t *p, const uint8_t *next)
         return PyFloat_FromDouble(load_f64(p + 1));
     case TAG_TIME: case TAG_TIME_TZ: {
         int64_t utc = load_i64(p + 1), east = *p == TAG_TIME ? 0 : load_i64(p + 9);
-        return time_valid(utc, east) ? pytime_make(utc, east) : malformed("a time out of range");
+        return time_valid(utc, east) ? pytime_make(utc, east) : malformed("datetime out of range");
     }
     default:
         return decode_sized(d, p, next);
@@ -184,7 +184,7 @@ VEL_INLINE PyObject *decode_known(decoder *d, const uint8_t *p, const uint8_t *n
 /* Decode the value at *at and advance past it. New reference, or NULL with an exception. */
 static PyObject *decode_value(decoder *d, const uint8_t **at, const uint8_t *end) {
     const uint8_t *p = *at, *next = value_skip(p, end);
-    if (vel_unlikely(!next)) return malformed("an unknown tag or a value cut off");
+    if (vel_unlikely(!next)) return malformed("unknown type tag or truncated value");
     *at = next;
     return decode_known(d, p, next);
 }
@@ -211,7 +211,7 @@ VEL_INLINE int find_field(const uint8_t *body, size_t size, vel_names *names, Py
     uint32_t number = vel_likely(PyUnicode_CheckExact(name)) ? pynames_known(names, name, 0) : 0;
     if (vel_unlikely(!number)) {
         if (!PyUnicode_Check(name)) {
-            PyErr_Format(PyExc_TypeError, "a field name must be str, not '%.100s'",
+            PyErr_Format(PyExc_TypeError, "field name must be a string, got %.100s",
                          Py_TYPE(name)->tp_name);
             return -1;
         }
@@ -259,7 +259,7 @@ int body_has_field(const uint8_t *body, size_t size, vel_names *names, PyObject 
 Py_ssize_t body_count_fields(const uint8_t *body, size_t size) {
     uint32_t count;
     if (varint_read(body, body + size, &count) && count <= size / 2) return count;
-    malformed("a bad count of fields");
+    malformed("invalid field count");
     return -1;
 }
 
@@ -267,12 +267,12 @@ PyObject *body_decode_names(const uint8_t *body, size_t size, vel_names *names) 
     decoder d = decoder_of(names);
     uint32_t count;
     const uint8_t *end = body + size, *p = varint_read(body, end, &count);
-    if (!p || count > size / 2) return malformed("a bad count of fields");
+    if (!p || count > size / 2) return malformed("invalid field count");
     PyObject *list = PyList_New(count);
     for (uint32_t i = 0; list && i < count; i++) {
         PyObject *name = decode_name(&d, &p, end);
         if (name) PyList_SET_ITEM(list, i, name);
-        if (name && !(p = value_skip(p, end))) name = malformed("a value cut off");
+        if (name && !(p = value_skip(p, end))) name = malformed("truncated value");
         if (!name) Py_CLEAR(list);
     }
     return list;

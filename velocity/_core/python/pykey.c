@@ -61,7 +61,7 @@ int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out
     vel_status status = append(value, limit, out);
     if (status == VEL_E_NOMEM) PyErr_NoMemory();
     else if (status && status != VEL_E_PYTHON)
-        PyErr_Format(PyExc_ValueError, "a key may have at most %zu bytes", limit);
+        PyErr_Format(PyExc_ValueError, "a key must be at most %zu bytes", limit);
     if (status) return -1;
     if (descending) value_key_invert(out->data + start, out->size - start);
     return 0;

@@ -255,7 +255,7 @@ vel_status column_cache_check(vel_engine *e, vel_collection *c, const char **why
         }
     }
     if (rows == documents) return VEL_OK;
-    *why = "cached columns are not what the documents say";
+    *why = "cached columns do not match the documents";
     return VEL_E_CORRUPT;
 }
 

@@ -46,11 +46,11 @@ vel_status entries_scan(vel_entries *x, const vel_segment *s, const uint8_t *dat
     uint64_t at = SEGMENT_HEADER_SIZE;
     while (at < s->tail) {
         segment_frame frame;
-        const char *why = "the file ends inside a frame";
+        const char *why = "the frame is truncated";
         vel_status status = frame_read(data, s->tail, at, s->salt, &frame, &why);
         if (!status) status = entries_add_frame(x, s, data, &frame, hash_seed);
         if (status == VEL_END || status == VEL_E_CORRUPT)
-            return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "damage in synced data: %s",
+            return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "corrupt log data: %s",
                             status == VEL_END ? "a frame is missing" : why);
         if (status) return status;
         at += frame.length;

@@ -119,7 +119,7 @@ vel_status replay_operation(vel_engine *e, uint64_t address, const segment_op *o
     vel_status status = names_read(c->names, op->payload, op->payload_size);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
-                        "the field names of collection %s do not follow on", c->name);
+                        "collection '%s' has inconsistent field names", c->name);
     c->names_logged = names_count(c->names);
     return status;
 }
@@ -169,7 +169,7 @@ static vel_status replay_loaded(vel_engine *e, vel_segment *s, const uint8_t *da
         segment_frame frame;
         const char *why = "a frame is missing";
         if (frame_read(data, s->tail, at, s->salt, &frame, &why))
-            return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "damage in synced data: %s", why);
+            return vel_fail(error, VEL_E_CORRUPT, 0, s->path, at, "corrupt log data: %s", why);
         uint64_t op_at = at + FRAME_HEADER_SIZE;
         for (uint32_t i = 0; i < frame.count && at >= from; i++) {
             segment_op op;

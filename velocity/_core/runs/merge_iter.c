@@ -20,7 +20,7 @@ void runs_close(vel_runs *r) {
 }
 
 vel_status runs_corrupt(vel_error *error) {
-    return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "runs contradict one another");
+    return vel_fail(error, VEL_E_CORRUPT, 0, NULL, 0, "the index files are inconsistent");
 }
 
 /* --- iterators -------------------------------------------------------------------------------- */

@@ -17,13 +17,13 @@ static void run_manifest_path(char *out, size_t size, const vel_directory *in) {
     snprintf(out, size, "%.1000s/RUNS", in->path);
 }
 
-static const char OTHER_FORMAT[] = "another format version";
+static const char OTHER_FORMAT[] = "unsupported format version";
 
 static const char *read_header(const uint8_t *p, size_t size, run_manifest *out) {
     if (size < HEADER_SIZE + CHECKSUM_SIZE || memcmp(p, RUN_MANIFEST_MAGIC, 8))
-        return "wrong magic";
+        return "wrong magic number";
     if (load_u64(p + size - CHECKSUM_SIZE) != xxh3_64(p, size - CHECKSUM_SIZE, 0))
-        return "the checksum is wrong";
+        return "checksum mismatch";
     if (load_u32(p + 8) != RUN_MANIFEST_FORMAT || load_u32(p + 12) != KEY_FORMAT)
         return OTHER_FORMAT;
     out->segments = load_u64(p + 16);
@@ -37,7 +37,7 @@ static const char *read_header(const uint8_t *p, size_t size, run_manifest *out)
     uint64_t items = out->run_count * (uint64_t)sizeof(run_info) +
                      out->tree_count * (uint64_t)sizeof(run_manifest_tree) +
                      out->segment_count * (uint64_t)sizeof(run_manifest_segment);
-    if (size != HEADER_SIZE + items + CHECKSUM_SIZE) return "it is not as long as its counts say";
+    if (size != HEADER_SIZE + items + CHECKSUM_SIZE) return "the size does not match the header";
     out->runs = (const run_info *)(const void *)(p + HEADER_SIZE);
     out->trees = (const run_manifest_tree *)(const void *)(out->runs + out->run_count);
     out->totals = (const run_manifest_segment *)(const void *)(out->trees + out->tree_count);
@@ -73,9 +73,10 @@ static vel_status load(const vel_directory *in, const char *path, run_manifest *
     const uint8_t *p = out->data.data;
     const char *why = read_header(p, out->data.size, out);
     if (why == OTHER_FORMAT && load_u32(p + 8) < RUN_MANIFEST_FORMAT) return VEL_NOT_FOUND;
-    if (!why && !items_are_valid(out)) why = "an item is impossible";
+    if (!why && !items_are_valid(out)) why = "invalid item";
     if (!why) return VEL_OK;
-    return vel_fail(error, VEL_E_CORRUPT, 0, path, 0, "the list of runs is damaged: %s", why);
+    return vel_fail(error, VEL_E_CORRUPT, 0, path, 0,
+                    "corrupt run manifest (list of index files): %s", why);
 }
 
 vel_status run_manifest_load(const vel_directory *in, run_manifest *out, vel_error *error) {

@@ -6,7 +6,7 @@
 
 static vel_status corrupt(const run_cursor *c, uint32_t page, const char *why, vel_error *error) {
     return vel_fail(error, VEL_E_CORRUPT, 0, c->run->path, (uint64_t)page * RUN_PAGE_SIZE,
-                    "a page is damaged: %s", why);
+                    "corrupt index page: %s", why);
 }
 
 vel_status run_cursor_new(vel_run *r, run_cursor **out) {
@@ -27,7 +27,7 @@ static vel_status pages_fetch(const run_cursor *c, uint32_t number, uint8_t *to,
     vel_status status = file_read(c->run->fd, c->run->path, (uint64_t)number * RUN_PAGE_SIZE, to,
                                   (size_t)*count * RUN_PAGE_SIZE, &got, error);
     *count = status ? 0 : (uint32_t)(got / RUN_PAGE_SIZE);
-    return status || *count ? status : corrupt(c, number, "the file ends inside it", error);
+    return status || *count ? status : corrupt(c, number, "the file is truncated", error);
 }
 
 static vel_status leaf_readahead(const run_cursor *c, uint32_t number, uint8_t *to,
@@ -50,10 +50,10 @@ static vel_status page_read(const run_cursor *c, uint32_t level, uint32_t number
                                            : pages_fetch(c, number, to, &(uint32_t){1}, error);
     if (status) return status;
     if (load_u32(to) != (uint32_t)xxh3_64(to + 4, RUN_PAGE_SIZE - 4, r->info.salt + number))
-        return corrupt(c, number, "its checksum is wrong", error);
+        return corrupt(c, number, "checksum mismatch", error);
     bool is_node = load_u32(to + 8) && load_u32(to + 12) <= RUN_PAGE_SIZE;
     if (load_u32(to + 4) != level || (level != RUN_FILTER_LEVEL && !is_node))
-        return corrupt(c, number, "its header is wrong", error);
+        return corrupt(c, number, "invalid header", error);
     return VEL_OK;
 }
 
@@ -305,7 +305,7 @@ vel_status run_verify(vel_run *r, vel_error *error) {
     while (!status && !(status = run_next(c, error)))
         status = run_may_have(c, run_key_head(c->nodes->key), error);
     if (status == VEL_NOT_FOUND)
-        status = corrupt(c, c->nodes->number, "the filter lacks one of its keys", error);
+        status = corrupt(c, c->nodes->number, "a key is missing from the Bloom filter", error);
     free(c->cache);
     free(c);
     return status == VEL_END ? VEL_OK : status;

@@ -72,7 +72,8 @@ vel_status run_open_listed(const vel_directory *in, const run_info *info, vel_ru
     if (!status) status = file_read(r->fd, r->path, 0, header, sizeof header, &got, error);
     if (!status && (got < sizeof header || memcmp(header, expected, sizeof header) ||
                     size != (uint64_t)info->pages * RUN_PAGE_SIZE))
-        status = vel_fail(error, VEL_E_CORRUPT, 0, r->path, 0, "it is not the run that was listed");
+        status = vel_fail(error, VEL_E_CORRUPT, 0, r->path, 0,
+                          "the index file does not match the run manifest");
     r->synced = true;
     if (status) run_release(r);
     else *out = r;
@@ -119,7 +120,7 @@ static vel_status pages_flush(run_writer *w, vel_error *error) {
 }
 
 static vel_status too_large(const run_writer *w, vel_error *error) {
-    return vel_fail(error, VEL_E_TOO_LARGE, 0, w->run->path, 0, "a run is too large");
+    return vel_fail(error, VEL_E_TOO_LARGE, 0, w->run->path, 0, "the index file is too large");
 }
 
 /* The buffer position of the next page. */

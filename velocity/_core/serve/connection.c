@@ -76,14 +76,14 @@ static const char *peer_name(const vel_connection *c, char *out, size_t size) {
         return out;
     }
 #endif
-    return "client on this machine";
+    return "local client";
 }
 
 static void refuse(vel_server *s, vel_connection *c, server_refusal how, uint32_t request,
                    const char *why) {
     char name[80];
     const vel_buffer *payload = &s->refusals[how];
-    vel_report(REPORT_WARNING, peer_name(c, name, sizeof name), "%s; the connection was ended",
+    vel_report(REPORT_WARNING, peer_name(c, name, sizeof name), "connection closed: %s",
                why);
     atomic_add_relaxed(&s->refused, 1);
     (void)frame_put(&c->out, request, FRAME_ERROR, payload->data, payload->size);
@@ -125,7 +125,7 @@ static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_
 static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
                     const vel_message *m) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
-    if (!job) refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its request");
+    if (!job) refuse(s, c, REFUSE_FULL, m->request, "out of memory for the request");
     else put_job(s, c, queue, job);
 }
 
@@ -138,7 +138,7 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
         if (job) job_free(job);
         engine_leave(s->handler->engine);
         c->out.size = at;
-        refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its answer");
+        refuse(s, c, REFUSE_FULL, m->request, "out of memory for the reply");
         return;
     }
     c->out.size = at;
@@ -181,7 +181,7 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
     } else if (status == VEL_E_INVALID) {
         refuse(s, c, REFUSE_WRONG, m->request, result.why);
     } else if (result.applied) {
-        refuse(s, c, REFUSE_FULL, m->request, "there was no memory for its answer");
+        refuse(s, c, REFUSE_FULL, m->request, "out of memory for the reply");
     } else {
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
         enqueue(s, c, &s->calls, m);
@@ -193,7 +193,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
     if (s->stop_by) return;  /* connection_stop reports that it had no effect */
     if ((c->stage == STAGE_NEW) != (m->kind == FRAME_HELLO)) {
         refuse(s, c, REFUSE_WRONG, m->request,
-               c->stage == STAGE_NEW ? "it did not greet first" : "it greeted twice");
+               c->stage == STAGE_NEW ? "missing handshake" : "duplicate handshake");
         return;
     }
     if (m->kind == FRAME_CALL || m->kind >= FRAME_READ)
@@ -217,7 +217,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
         handle_inline(s, c, m);
         break;
     default:
-        refuse(s, c, REFUSE_WRONG, m->request, "it sent a message of unknown kind");
+        refuse(s, c, REFUSE_WRONG, m->request, "unknown message type");
     }
 }
 
@@ -237,13 +237,13 @@ static size_t process_messages(vel_server *s, vel_connection *c, const uint8_t *
         if (status == VEL_END) break;
         if (status == VEL_OK) dispatch_message(s, c, &m);
         else if (why) refuse(s, c, REFUSE_WRONG, 0, why);
-        else refuse(s, c, REFUSE_FULL, 0, "there was no memory for its request");
+        else refuse(s, c, REFUSE_FULL, 0, "out of memory for the request");
     }
     size_t held = frame_reader_holds(&c->reader);
     s->held += held - c->held;
     c->held = held;
     if (s->held > HELD_MAX && held > RECEIVE_BYTES && c->stage == STAGE_OPEN)
-        refuse(s, c, REFUSE_FULL, 0, "the requests of all clients take more than 2 GiB");
+        refuse(s, c, REFUSE_FULL, 0, "pending requests of all clients exceed 2 GiB");
     return (size_t)(at - bytes);
 }
 
@@ -325,7 +325,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     } else if (job->kind) {
         vel_status status =
             frame_put(&c->out, job->request, job->kind, job->reply.data, job->reply.size);
-        if (status) refuse(s, c, REFUSE_FULL, job->request, "its answer is too large");
+        if (status) refuse(s, c, REFUSE_FULL, job->request, "the reply is too large");
     }
     if (c->stage == STAGE_HANDSHAKE)
         c->stage = job->kind == FRAME_WELCOME ? STAGE_OPEN : STAGE_ENDING;
@@ -349,10 +349,10 @@ void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {
     if (!c->timer_armed || now - c->since < limit) return;
     if (c->stage != STAGE_SHUT) {
         vel_report(REPORT_WARNING, peer_name(c, name, sizeof name),
-                   "%s for %.0f seconds; the connection was ended",
-                   c->stage == STAGE_NEW ? "it said nothing"
-                   : c->out.size         ? "it did not read its answers"
-                                         : "it stood still within a message",
+                   "connection closed: %s for %.0f seconds",
+                   c->stage == STAGE_NEW ? "no handshake"
+                   : c->out.size         ? "the client read no replies"
+                                         : "an incomplete message stalled",
                    (double)limit / 1e9);
         atomic_add_relaxed(&s->refused, 1);
     }

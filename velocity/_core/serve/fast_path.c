@@ -73,7 +73,7 @@ static vel_status refuse(const char **why, const char *text) {
 
 vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_request *out,
                                const char **why) {
-    if (size < REQUEST_HEAD) return refuse(why, "a request that is cut off");
+    if (size < REQUEST_HEAD) return refuse(why, "truncated request");
     out->collection = load_u32(data);
     out->known = load_u32(data + 4);
     out->names_size = load_u32(data + 8);
@@ -82,13 +82,13 @@ vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_reque
     out->flags = (uint8_t)flags;
     out->names = data + REQUEST_HEAD;
     out->end = data + size;
-    if (out->names_size > size - REQUEST_HEAD) return refuse(why, "names that are cut off");
+    if (out->names_size > size - REQUEST_HEAD) return refuse(why, "truncated field names");
     out->items = out->names + out->names_size;
     if (flags & ~(uint32_t)FAST_PATH_WANT_CURRENT) return refuse(why, "unknown flags");
-    if (out->known > NAMES_MAX) return refuse(why, "more names than there can be");
+    if (out->known > NAMES_MAX) return refuse(why, "too many field names");
     /* The shortest item, a one-byte id, takes three bytes. */
     if (out->count > FAST_PATH_ITEMS_MAX || out->count > (size_t)(out->end - out->items) / 3)
-        return refuse(why, "a wrong count of items");
+        return refuse(why, "invalid item count");
     return VEL_OK;
 }
 
@@ -99,21 +99,21 @@ static bool id_valid(const uint8_t *id, size_t size) {
 vel_status fast_path_read_id(const uint8_t **at, const uint8_t *end, const uint8_t **id,
                              uint32_t *id_size, const char **why) {
     const uint8_t *p = *at;
-    if (end - p < 2 || end - p - 2 < load_u16(p)) return refuse(why, "an id that is cut off");
+    if (end - p < 2 || end - p - 2 < load_u16(p)) return refuse(why, "truncated id");
     *id_size = load_u16(p);
     *id = p + 2;
     *at = p + 2 + *id_size;
-    return id_valid(*id, *id_size) ? VEL_OK : refuse(why, "an id that cannot be one");
+    return id_valid(*id, *id_size) ? VEL_OK : refuse(why, "invalid id");
 }
 
 vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_write *w,
                                     const char **why) {
     const uint8_t *p = *at;
-    if ((size_t)(end - p) < OPERATION_HEAD) return refuse(why, "an operation that is cut off");
+    if ((size_t)(end - p) < OPERATION_HEAD) return refuse(why, "truncated operation");
     uint32_t id_size = load_u16(p + 4);
     uint64_t size = id_size + (uint64_t)load_u32(p + 8) + load_u32(p + 12);
     if (size > (size_t)(end - p) - OPERATION_HEAD)
-        return refuse(why, "an operation that is cut off");
+        return refuse(why, "truncated operation");
     write_begin(w, NULL, 0, p + OPERATION_HEAD, id_size, p[0], p[1]);
     w->flags = p[2];
     w->body_size = load_u32(p + 8);
@@ -127,9 +127,9 @@ vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_
     if ((!has_body && w->kind != WRITE_DELETE) || w->require > REQUIRE_PRESENT ||
         w->flags & ~FLAGS || p[3] || load_u16(p + 6) || (w->body_size != 0) != has_body ||
         (w->expected_size != 0) != !!(w->flags & WRITE_IF_MATCHES))
-        return refuse(why, "an operation that cannot be");
-    if (w->expiry < 0 || w->expiry > INT64_MAX / 2) return refuse(why, "a wrong time to live");
-    return id_valid(w->id, id_size) ? VEL_OK : refuse(why, "an id that cannot be one");
+        return refuse(why, "invalid operation");
+    if (w->expiry < 0 || w->expiry > INT64_MAX / 2) return refuse(why, "invalid TTL");
+    return id_valid(w->id, id_size) ? VEL_OK : refuse(why, "invalid id");
 }
 
 /* --- bodies ----------------------------------------------------------------------------------- */
@@ -175,7 +175,7 @@ vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_name
     size_t where;
     vel_status status = body_validate(body, size, names_count(names), &where, why);
     if (status || !where || names_valid(body, body + size, names, true)) return status;
-    return refuse(why, "a name written out that has a number");
+    return refuse(why, "an inline field name is already in the name dictionary");
 }
 
 /* --- replies ---------------------------------------------------------------------------------- */

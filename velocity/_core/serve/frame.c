@@ -13,8 +13,8 @@ static vel_status append(vel_buffer *b, const void *data, size_t size) {
 
 static const char *header_error(const uint8_t *head) {
     uint32_t size = load_u32(head);
-    if (size < 8 || size > FRAME_PAYLOAD_MAX + 8) return "a frame of an impossible size";
-    if (head[9] & ~FRAME_MORE || load_u16(head + 10)) return "a frame with unknown flags";
+    if (size < 8 || size > FRAME_PAYLOAD_MAX + 8) return "invalid frame size";
+    if (head[9] & ~FRAME_MORE || load_u16(head + 10)) return "unknown frame flags";
     return NULL;
 }
 
@@ -47,11 +47,11 @@ static const uint8_t *next_frame(frame_reader *r, const uint8_t **at, const uint
 static vel_status join(frame_reader *r, const uint8_t *frame, vel_message *m, bool more,
                        const char **why) {
     if (r->joining && (r->request != m->request || r->kind != m->kind)) {
-        *why = "a frame inside of another's message";
+        *why = "frames of different messages are interleaved";
         return VEL_E_CORRUPT;
     }
     if (r->joined.size + m->size > MESSAGE_SIZE_MAX) {
-        *why = "a message over 1 GiB";
+        *why = "the message exceeds 1 GiB";
         return VEL_E_TOO_LARGE;
     }
     vel_status status = append(&r->joined, m->payload, m->size);

@@ -111,19 +111,20 @@ static vel_status define_names(request_state *q, fast_path_result *verdict) {
     vel_names *names = q->collection->names;
     const uint8_t *p = r->names + 8, *end = r->names + r->names_size;
     if (!r->names_size) return VEL_OK;
-    if (r->names_size < 8 || load_u32(r->names) != r->known + 1) return refuse(q, "wrong names");
+    if (r->names_size < 8 || load_u32(r->names) != r->known + 1)
+        return refuse(q, "invalid field names");
     uint32_t count = load_u32(r->names + 4);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t number;
         if (p == end || end - p - 1 < *p || !utf8_valid(p + 1, *p) || (*p && p[1] == '$'))
-            return refuse(q, "a wrong name");
+            return refuse(q, "invalid field name");
         vel_status status = names_add(names, p + 1, *p, &number);
         if (status) return status;
         if (number != r->known + 1 + i) *verdict = FAST_PATH_RETRY;
         p += 1 + *p;
     }
     if (*verdict != FAST_PATH_RETRY) q->known += count;
-    return p == end ? VEL_OK : refuse(q, "wrong names");
+    return p == end ? VEL_OK : refuse(q, "invalid field names");
 }
 
 static bool would_wait(const request_state *q, uint64_t hash) {
@@ -140,7 +141,7 @@ static vel_status read_ids(request_state *q, vel_key *keys) {
         if (may_wait && would_wait(q, engine_hash(q->a->engine, keys[i].id, keys[i].id_size)))
             return VEL_BUSY;
     }
-    return at == r->end ? VEL_OK : refuse(q, "bytes after the last id");
+    return at == r->end ? VEL_OK : refuse(q, "unexpected data after the last id");
 }
 
 /* Append a table of offsets, relative to the table's start, and then the documents. */
@@ -156,7 +157,7 @@ static vel_status append_documents(request_state *q, vel_key *keys) {
                                   q->error);
         if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
-                              "these documents take more than 1 GiB; ask for fewer at a time");
+                              "the requested documents exceed 1 GiB. Request fewer at a time");
     }
     if (status) return status;
     for (uint32_t i = 0; i < count; i++)
@@ -169,7 +170,7 @@ static vel_status read_documents(request_state *q, size_t reply_at) {
     const fast_path_request *r = &q->request;
     vel_key stack[STACK_ITEMS], *keys = stack;
     fast_path_reply reply = {.result = FAST_PATH_DONE};
-    if (r->names_size) return refuse(q, "names where none are needed");
+    if (r->names_size) return refuse(q, "unexpected field names");
     if (r->count > STACK_ITEMS && !(keys = malloc(r->count * sizeof *keys))) return VEL_E_NOMEM;
     vel_status status = read_ids(q, keys);
     if (!status) status = append_documents(q, keys);
@@ -195,7 +196,7 @@ static vel_status read_operations(request_state *q, vel_write *writes, int64_t n
         if (would_wait(q, w->hash)) return VEL_BUSY;
         if (w->expiry) w->expiry += now;
     }
-    return at == r->end ? VEL_OK : refuse(q, "bytes after the last operation");
+    return at == r->end ? VEL_OK : refuse(q, "unexpected data after the last operation");
 }
 
 static vel_status write_outcome(request_state *q, const vel_write *writes, bool unmet,
@@ -259,7 +260,7 @@ static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at
     int64_t start = calls ? clock_monotonic_ns() : 0;
     q->known = q->request.known;
     if (q->known > names_count(q->collection->names))
-        return refuse(q, "names that the collection does not have");
+        return refuse(q, "unknown field name numbers");
     /* A READ without ids is a client checking its handle, not an application call. */
     if (kind == FRAME_READ && q->request.count)
         q->call = q->request.count == 1 ? CALL_GET : CALL_GET_MANY;

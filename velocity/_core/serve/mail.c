@@ -70,8 +70,8 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     job->reply.size = 0;
     vel_status status = mailbox_take(m->box, &job->request, &job->kind, &job->payload);
     if (!status) status = handle(m, job);
-    else job->fault = status == VEL_E_NOMEM ? "there was no memory for its request"
-                                            : "it left what is no request";
+    else job->fault = status == VEL_E_NOMEM ? "out of memory for the request"
+                                            : "invalid request in the mailbox";
     uint32_t request = job->request;
     if (!status && job->reply.size && job->reply.size <= MAIL_REPLY_MAX) {
         mail_put(out, m->box->reply, count, request, job->kind, job->reply.data,

@@ -45,7 +45,7 @@ static vel_connection *free_slot(vel_server *s) {
 
 /* Stop accepting for a second: there is no free descriptor or connection slot. */
 static void accept_later(vel_server *s, const char *why) {
-    if (!s->accept_again) vel_report(REPORT_WARNING, NULL, "no client can connect: %s", why);
+    if (!s->accept_again) vel_report(REPORT_WARNING, NULL, "cannot accept connections: %s", why);
     for (uint32_t i = 0; i < s->socket_count; i++)
         poller_watch(s->poller, s->sockets[i], i, 0, true);
     s->accept_again = clock_monotonic_ns() + SECOND;
@@ -67,7 +67,7 @@ static void accept_all(vel_server *s, int socket) {
     while (!failed || failed == EINTR || failed == ECONNABORTED) {
         vel_connection *c = free_slot(s);
         if (!c) {
-            accept_later(s, "the server has as many connections as it can take");
+            accept_later(s, "the connection limit is reached");
             return;
         }
         failed = accept_one(c, socket);
@@ -261,7 +261,7 @@ static vel_status watch_sockets(vel_server *s, vel_error *error) {
     for (uint32_t i = 0; i < s->socket_count; i++) {
         fcntl(s->sockets[i], F_SETFL, O_NONBLOCK);
         if (!poller_watch(s->poller, s->sockets[i], i, POLLER_READ, false))
-            return vel_fail(error, VEL_E_IO, errno, NULL, 0, "a socket cannot be served");
+            return vel_fail(error, VEL_E_IO, errno, NULL, 0, "cannot poll a listening socket");
     }
     return VEL_OK;
 }
@@ -276,7 +276,7 @@ static vel_status open_parts(vel_server *s, const vel_buffer refusals[REFUSALS],
     if (!s->slots) return VEL_E_NOMEM;
     vel_status status = poller_open(&s->poller);
     if (status == VEL_E_IO)
-        return vel_fail(error, status, errno, NULL, 0, "sockets cannot be watched");
+        return vel_fail(error, status, errno, NULL, 0, "cannot create the socket poller");
     return status ? status : watch_sockets(s, error);
 }
 

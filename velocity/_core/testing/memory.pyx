@@ -283,7 +283,7 @@ cdef class Slab:
     cdef int inside(self, vel_ref ref, uint64_t offset, uint64_t size) except -1:
         cdef uint64_t block = slab_block_size(&self.slab, ref)
         if offset > block or size > block - offset:
-            raise ValueError("beyond the block")
+            raise ValueError("the range is outside the block")
         return 0
 
     def address(self, vel_ref ref):

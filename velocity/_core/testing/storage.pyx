@@ -47,7 +47,7 @@ cdef object corrupt(const char *why, uint64_t offset):
 cdef bytes path_bytes(path):
     cdef bytes encoded = os.fsencode(path)
     if b"\0" in encoded:
-        raise ValueError("a path with a zero byte")
+        raise ValueError("path must not contain NUL")
     return encoded
 
 
@@ -82,10 +82,10 @@ cdef bytes buffer_take(vel_buffer *b):
 def fault_set(str point, int64_t after=0, int errno=_errno.EIO, *, bint once=False,
               bint short=False):
     if point not in FAULT_POINTS:
-        raise ValueError(f"no fault point {point!r}; there are {', '.join(FAULT_POINTS)}")
+        raise ValueError(f"unknown fault point {point!r}: expected {', '.join(FAULT_POINTS)}")
     cdef int flags = (FAULT_ONCE if once else 0) | (FAULT_SHORT if short else 0)
     if fault_set_c(FAULT_POINTS.index(point), after, errno, flags) != VEL_OK:
-        raise ValueError("after is at least 0, errno above 0, short only for 'write'")
+        raise ValueError("expected after >= 0, errno > 0, and short only for 'write'")
 
 
 def fault_clear():
@@ -447,7 +447,7 @@ def block_compress(bytes data not None):
     """Compress one block of a compressed segment."""
     cdef bytearray out = bytearray(lz_bound(len(data)))
     if len(data) > LZ_SIZE_MAX:
-        raise ValueError(f"a block has at most {LZ_SIZE_MAX} bytes")
+        raise ValueError(f"a block must be at most {LZ_SIZE_MAX} bytes")
     return bytes(out[:lz_compress(data, len(data), <uint8_t *><char *>out)])
 
 
@@ -455,7 +455,7 @@ def block_decompress(bytes data not None, size_t size):
     """Decompress a block to exactly `size` bytes, or raise ValueError."""
     cdef bytearray out = bytearray(size)
     if not lz_decompress(data, len(data), <uint8_t *><char *>out, size):
-        raise ValueError("no packed block of this size")
+        raise ValueError("not a compressed block of this size")
     return bytes(out)
 
 
@@ -486,7 +486,7 @@ cdef int manifest_of(dict d, vel_manifest *m) except -1:
     cdef manifest_segment *s
     cdef bytes uuid = d["uuid"]
     if len(uuid) != 16:
-        raise ValueError("a uuid has 16 bytes")
+        raise ValueError("uuid must be 16 bytes")
     memcpy(m.uuid, PyBytes_AS_STRING(uuid), 16)
     m.hash_seed, m.next_segment_id = d["hash_seed"], d["next_segment_id"]
     m.next_collection_id, m.clean = d["next_collection_id"], d["clean"]

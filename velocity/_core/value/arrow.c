@@ -86,12 +86,12 @@ static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64
     char formatted[FORMATTED_MAX];
     const uint8_t *data = read_bytes(c, a, at, formatted, &size);
     if (!size && c->kind == COLUMN_DATE)
-        return reject(error, c, "a date beyond the years 1 to 9999");
-    if (size > BODY_SIZE_MAX) return reject(error, c, "a document takes at most 16 MiB");
+        return reject(error, c, "dates must be in the years 1 to 9999");
+    if (size > BODY_SIZE_MAX) return reject(error, c, "a document must be at most 16 MiB");
     if (buffer_reserve(out, size + 8)) return VEL_E_NOMEM;
     uint8_t *p = out->data + out->size;
     bool ascii = c->text && ascii_valid(data, size);
-    if (c->text && !ascii && !utf8_valid(data, size)) return reject(error, c, "not UTF-8");
+    if (c->text && !ascii && !utf8_valid(data, size)) return reject(error, c, "invalid UTF-8");
     if (ascii && size <= SHORT_SIZE_MAX) {
         *p++ = (uint8_t)(TAG_SHORT + size);
     } else {
@@ -143,7 +143,7 @@ static vel_status write_items(const column *c, const struct ArrowArray *a, int64
         from = read_int(a->buffers[1], at, c->width, true);
         to = read_int(a->buffers[1], at + 1, c->width, true);
     }
-    if (to - from > BODY_SIZE_MAX) return reject(error, c, "a document takes at most 16 MiB");
+    if (to - from > BODY_SIZE_MAX) return reject(error, c, "a document must be at most 16 MiB");
     if (buffer_reserve(out, 5)) return VEL_E_NOMEM;
     out->size = (size_t)(varint_write(out->data + out->size, (uint32_t)(to - from)) - out->data);
     for (int64_t i = from; i < to; i++) {
@@ -163,7 +163,7 @@ static vel_status write_container(const column *c, const struct ArrowArray *a, i
                                                  : write_items(c, a, at, out, error);
     size_t size = out->size - begin - 5;
     if (!status && size > BODY_SIZE_MAX)
-        return reject(error, c, "a document takes at most 16 MiB");
+        return reject(error, c, "a document must be at most 16 MiB");
     if (!status) store_u32(out->data + begin + 1, (uint32_t)size);
     return status;
 }
@@ -172,7 +172,7 @@ static vel_status write_time(const column *c, int64_t value, uint8_t **p, vel_er
     int64_t us = value / c->per_us - (value % c->per_us < 0);
     if (__builtin_mul_overflow(us, c->us_per, &us) ||
         __builtin_sub_overflow(us, c->east_us, &us) || !time_valid(us, 0))
-        return reject(error, c, "a time beyond the years 1 to 9999");
+        return reject(error, c, "datetimes must be in the years 1 to 9999");
     *(*p)++ = TAG_TIME;
     store_i64(*p, us);
     *p += 8;
@@ -192,8 +192,8 @@ static vel_status write_decimal(const column *c, const void *data, uint8_t **p, 
         return VEL_OK;
     }
     if (value <= -EXACT_DIGITS || value >= EXACT_DIGITS || scale > 22)
-        return reject(error, c, "a decimal with more digits than an int or a float keeps: cast it "
-                      "first");
+        return reject(error, c, "a decimal has more digits than an integer or a float can hold. "
+                                "Cast the column first");
     double real = (double)(int64_t)value, power = 1;
     while (scale--) power *= 10;  /* exact up to 10^22, so that the quotient is the nearest float */
     real /= power;
@@ -224,7 +224,7 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
     case COLUMN_INT: {
         int64_t number = read_int(a->buffers[1], at, c->width, c->is_signed);
         if (!c->is_signed && number < 0)
-            return reject(error, c, "an int is at most 2**63-1");
+            return reject(error, c, "integers must be at most 2**63-1");
         out->size = (size_t)(int_write(p, number) - out->data);
         return VEL_OK;
     }
@@ -265,7 +265,7 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
              a->offset;
         c = c->inner;
     }
-    if (c->kind == COLUMN_NULL || is_null(a, at)) return reject(error, c, "null is no id");
+    if (c->kind == COLUMN_NULL || is_null(a, at)) return reject(error, c, "id must not be null");
     if (buffer_reserve(out, ID_SIZE_MAX)) return VEL_E_NOMEM;
     char *text = (char *)out->data + out->size;
     if (c->kind == COLUMN_INT) {
@@ -274,12 +274,12 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
                                            : sprintf(text, "%llu", (unsigned long long)number));
         return VEL_OK;
     }
-    if (!c->text) return reject(error, c, "an id is a text or a whole number");
+    if (!c->text) return reject(error, c, "id must be a string or an integer");
     size_t size;
     char formatted[FORMATTED_MAX];
     const uint8_t *data = read_bytes(c, a, at, formatted, &size);
     if (!size || size > ID_SIZE_MAX || !utf8_valid(data, size))
-        return reject(error, c, "an id is 1 to 1024 bytes of UTF-8");
+        return reject(error, c, "id must be 1 to 1024 bytes of UTF-8");
     memcpy(text, data, size);
     out->size += size;
     return VEL_OK;
@@ -292,6 +292,6 @@ vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, in
     vel_status status =
         write_fields(&plan->row, array, row + array->offset, skipped, out, error);
     if (!status && out->size - begin > BODY_SIZE_MAX)
-        return reject(error, &plan->row.inner[0], "a document takes at most 16 MiB");
+        return reject(error, &plan->row.inner[0], "a document must be at most 16 MiB");
     return status;
 }

@@ -24,7 +24,7 @@ static vel_status plan_inner(column *c, const struct ArrowSchema *s, vel_names *
         for (uint32_t k = 0; c->kind == COLUMN_OBJECT && k < i; k++)
             if (strcmp(c->inner[k].name, c->inner[i].name) == 0)
                 return bad_type(error, c->inner[i].name, s->children[i]->format,
-                                "another column has the same name");
+                                "duplicate column name");
     }
     return VEL_OK;
 }
@@ -40,8 +40,8 @@ static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *e
         return VEL_OK;
     }
     if (s->format[1] != 's' || !unit[0] || unit[1] != ':')
-        return bad_type(error, c->name, s->format, "times of day and durations cannot be stored: "
-                        "make them texts or numbers");
+        return bad_type(error, c->name, s->format, "times of day and durations are not supported. "
+                                                   "Cast the column to strings or numbers");
     c->kind = COLUMN_TIME;
     c->zoneless = !unit[2];
     c->per_us = unit[0] == 'n' ? 1000 : 1;
@@ -53,7 +53,7 @@ static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *e
 static vel_status plan_decimal(column *c, const struct ArrowSchema *s, vel_error *error) {
     int digits, scale, bits = 128;
     if (sscanf(s->format, "d:%d,%d,%d", &digits, &scale, &bits) < 2 || bits != 128 || scale < 0)
-        return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
+        return bad_type(error, c->name, s->format, "unsupported type. Cast the column first");
     c->kind = COLUMN_DECIMAL;
     c->size = scale;
     return VEL_OK;
@@ -66,7 +66,7 @@ static vel_status plan_nested(column *c, const struct ArrowSchema *s, vel_names 
     case 'l': c->kind = COLUMN_LIST; c->width = 4; break;
     case 'L': c->kind = COLUMN_LIST; c->width = 8; break;
     case 'w': c->kind = COLUMN_FIXED_LIST; c->size = strtoll(s->format + 3, NULL, 10); break;
-    default: return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
+    default: return bad_type(error, c->name, s->format, "unsupported type. Cast the column first");
     }
     if (depth == VALUE_DEPTH_MAX) return bad_type(error, c->name, s->format, "nested too deeply");
     return plan_inner(c, s, names, depth, error);
@@ -95,9 +95,9 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
     c->name = s->name ? s->name : "";
     size_t size = strlen(c->name);
     if (!utf8_valid((const uint8_t *)c->name, size))
-        return bad_type(error, c->name, s->format, "its name is not UTF-8");
+        return bad_type(error, c->name, s->format, "the name is not valid UTF-8");
     if (depth == 1 && c->name[0] == '$')
-        return reject(error, c, "the name of a document's field may not begin with $");
+        return reject(error, c, "top-level field names must not start with $");
     const uint8_t *extension = extension_of(s);
     vel_status status = names_add(names, (const uint8_t *)c->name, size, &c->number);
     if (status) return status;
@@ -116,8 +116,8 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
             c->kind = (column_kind)plain[i].kind;
             c->width = (uint8_t)plain[i].width;
             if (extension && c->kind == COLUMN_INT)  /* such as the periods of pandas */
-                return bad_type(error, c->name, s->format, "its numbers stand for other values: "
-                                "cast it first");
+                return bad_type(error, c->name, s->format,
+                                "integer extension types are not supported. Cast the column first");
             if (!s->dictionary) return VEL_OK;
             if (c->kind != COLUMN_INT) break;
             c->kind = COLUMN_CODES;
@@ -139,14 +139,14 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
     if (s->format[0] == 't') return plan_time(c, s, error);
     if (s->format[0] == 'd') return plan_decimal(c, s, error);
     if (s->format[0] == '+') return plan_nested(c, s, names, depth, error);
-    return bad_type(error, c->name, s->format, "it cannot be stored: cast it first");
+    return bad_type(error, c->name, s->format, "unsupported type. Cast the column first");
 }
 
 /* Set the UTC offset of time columns without a zone, whose values are ambiguous otherwise. */
 static vel_status apply_zone(column *c, const int64_t *east_us, vel_error *error) {
     if (c->zoneless && !east_us)
-        return reject(error, c, "its times do not say their time zone: say it with timezone, such "
-                      "as timezone=\"UTC\"");
+        return reject(error, c,
+                      "the timestamps have no time zone. Pass one, such as timezone=\"UTC\"");
     if (c->zoneless) c->east_us = *east_us;
     vel_status status = VEL_OK;
     for (uint32_t i = 0; !status && i < c->count; i++)
@@ -168,8 +168,8 @@ vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field
            strcmp(plan->row.inner[plan->id_column].name, id_field) != 0)
         plan->id_column++;
     if (!status && plan->id_column == plan->row.count) {
-        snprintf(error->what, sizeof(error->what), "there is no column '%.100s' for the ids: name "
-                 "one with id_field", id_field);
+        snprintf(error->what, sizeof(error->what),
+                 "id column '%.100s' does not exist. Pass the column's name as id_field", id_field);
         status = error->status = VEL_E_INVALID;
     }
     if (status) arrow_plan_free(plan);

@@ -182,29 +182,49 @@ static vel_status reject(vel_error *error, const uint8_t *name, uint32_t size, c
                     (const char *)name, before, expected, after, value);
 }
 
+/* Store an undeclared name and the declared ones in error->path (see schema_fit). */
+static void list_names(const vel_schema *s, const uint8_t *name, uint32_t size, vel_error *error) {
+    if (size >= sizeof error->path) return;
+    size_t used = size;
+    memcpy(error->path, name, size);
+    for (uint32_t i = 0; i < s->count; i++) {
+        const schema_field *field = &s->fields[i];
+        if (used + 1 + field->name_size >= sizeof error->path) continue;
+        error->path[used++] = '\n';
+        memcpy(error->path + used, field->name, field->name_size);
+        used += field->name_size;
+    }
+    error->path[used] = 0;
+}
+
 static vel_status reject_unknown(const vel_schema *s, const vel_field *f, vel_error *error) {
     const uint8_t *name = f->name;
     uint32_t size = f->name_size;
     if (f->number > names_count(s->names)) return body_unreadable(error);
     if (f->number) name = names_bytes(s->names, f->number, &size);
-    return reject(error, name, size, " is not in the schema, which is strict",
-                  "; its value is of type ", value_names[type_of(*f->value)], "");
+    vel_status status = reject(error, name, size, " (", value_names[type_of(*f->value)], ")",
+                               " is not declared in the strict schema");
+    if (error) list_names(s, name, size, error);
+    return status;
 }
 
 static vel_status reject_missing(const schema_field *field, vel_error *error) {
-    return reject(error, field->name, field->name_size, " is required and wants ",
-                  type_names[field->type], ", but is ", "missing");
+    return reject(error, field->name, field->name_size, " of type ", type_names[field->type],
+                  " is required but missing", "");
 }
 
 static vel_status reject_value(const schema_field *field, const vel_field *f, vel_error *error) {
     uint8_t given = type_of(*f->value);
-    const char *why = value_names[given], *verb = " wants ";
-    if (given == TYPE_NULL) verb = " is required and wants ";
-    if (field->type == SCHEMA_INT && given == SCHEMA_FLOAT) why = "float that is no 64-bit int";
-    if (field->type == SCHEMA_FLOAT && given == SCHEMA_INT) why = "int that no float is equal to";
+    const char *why = value_names[given], *verb = " must be ";
+    if (given == TYPE_NULL) verb = " is required and must be ";
+    if (field->type == SCHEMA_INT && given == SCHEMA_FLOAT)
+        why = "a float that is not a 64-bit integer";
+    if (field->type == SCHEMA_FLOAT && given == SCHEMA_INT)
+        why = "an integer that a float cannot hold exactly";
     if (field->type == SCHEMA_TIME && given == SCHEMA_STRING)
-        why = "str that is no RFC 3339 time with a zone, such as 2026-01-31T12:00:00Z";
-    return reject(error, field->name, field->name_size, verb, type_names[field->type], ", not ",
+        why = "a string that is not an RFC 3339 datetime with a time zone, such as "
+              "2026-01-31T12:00:00Z";
+    return reject(error, field->name, field->name_size, verb, type_names[field->type], ", got ",
                   why);
 }
 
@@ -287,8 +307,8 @@ static vel_status complete(const validation *v, const uint8_t *body, size_t size
     if (!status) status = write_filled(v, body, size, present, fills, out);
     if (status == VEL_E_TOO_LARGE)
         return vel_fail(error, status, 0, NULL, 0,
-                        "a document may take at most %u bytes, and with its defaults this takes "
-                        "more", BODY_SIZE_MAX);
+                        "the document is too large with the schema's defaults: it must be at most "
+                        "%u bytes", BODY_SIZE_MAX);
     return status;
 }
 

@@ -45,7 +45,9 @@ enum {
  * to *out. `out` may be NULL if only the status is needed. Safe on arbitrary bytes. Returns:
  *   VEL_OK        the body conforms as it is
  *   VEL_MISMATCH  the body that was appended to *out conforms
- *   VEL_E_SCHEMA  error->what has the field, the expected type and the actual type
+ *   VEL_E_SCHEMA  error->what has the field, the expected type and the actual type. If the field is
+ *                 undeclared, error->path has its name and as many declared names as fit, one per
+ *                 line, so that the caller can suggest one
  *   VEL_E_TOO_LARGE, VEL_E_NOMEM, VEL_E_CORRUPT
  * *out changes only with VEL_MISMATCH. */
 vel_status schema_fit(const vel_schema *s, const uint8_t *body, size_t size, int mode,

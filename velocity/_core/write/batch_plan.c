@@ -206,10 +206,11 @@ static vel_status plan_merge(planner *b, const given_fields *w, write_plan *p) {
                         scratch);
     if (status == VEL_E_TOO_LARGE)
         return vel_fail(b->error, status, 0, NULL, 0,
-                        "the merged document is larger than 16 MiB; split it");
+                        "the updated document must be at most 16 MiB. Split it into smaller "
+                        "documents");
     if (status == VEL_E_CORRUPT)
         return vel_fail(b->error, status, 0, b->e->options.data_dir, 0,
-                        "a document's body cannot be read");
+                        "a document is corrupt");
     if (status) return status;
     p->body_at = at + 1;
     p->record.body_size = (uint32_t)(scratch->size - at);

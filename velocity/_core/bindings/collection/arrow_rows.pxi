@@ -146,4 +146,5 @@ cdef int raise_stream(ArrowArrayStream *s) except -1:
     cdef const char *why
     with nogil:
         why = s.get_last_error(s)
-    raise SchemaError("the Arrow stream ends: " + (text_of(why) if why != NULL else "no reason"))
+    reason = text_of(why) if why != NULL else "unknown error"
+    raise SchemaError(f"cannot read the Arrow stream: {reason}")

@@ -3,9 +3,10 @@
 @cython.final
 @cython.no_gc
 cdef class CASResult:
-    """The result of a compare-and-swap. Truthy if it succeeded."""
+    """The result of `compare_and_swap`. It is truthy if the swap succeeded."""
 
     cdef readonly bint success
+    """Whether the document was as expected and was written."""
     cdef PyObject *_owner      # owned reference; keeps the name dictionary alive
     cdef PyObject *_value      # owned reference to the fields; NULL until first accessed
     cdef vel_names *_names
@@ -13,14 +14,15 @@ cdef class CASResult:
 
     @property
     def version(self):
-        """The document's version, or 0 if it does not exist."""
+        """The document's version after the call, or 0 if it does not exist."""
         cdef const uint8_t *record = <const uint8_t *>self._record
         return record_version(record) if record_size(record) else 0
 
     @property
     def current_value(self):
-        """The new fields on success, the conflicting ones on failure, or None if the document does
-        not exist.
+        """The document's fields after the call, or `None` if it does not exist.
+
+        These are the new fields on success, and the conflicting ones on failure.
         """
         cdef vel_record r
         with cython.critical_section(self):
@@ -100,10 +102,10 @@ cdef inline int swap_require(vel_write *w, bint expects, object version, bint re
     if version is not None:
         version = plain(version)
         if isinstance(version, bool) or not isinstance(version, int):
-            raise SchemaError(f"expected_version must be an int, not {type(version).__name__}")
+            raise SchemaError(f"expected_version must be an integer, got {type(version).__name__}")
         if not 0 <= version < 2**64:
-            raise SchemaError("expected_version must be a version, or 0 when the document must "
-                              f"not exist, not {version}")
+            raise SchemaError("expected_version must be between 0 (the document must not exist) "
+                              f"and 2**64-1, got {version}")
     if not expects and not version:
         w.require = REQUIRE_ABSENT
         return 0

@@ -74,7 +74,7 @@ cdef class CollectionBase:
             status = catalog_find(engine.e, bytes, size, &c)
         if status == VEL_NOT_FOUND:
             raise NotFoundError(
-                f"there is no collection {name!r}; create it with create_collection({name!r})")
+                f"collection {name!r} does not exist. Create it with create_collection({name!r})")
         if status:
             raise_status(engine.e, status, NULL)
         self._engine = engine
@@ -107,8 +107,8 @@ cdef class CollectionBase:
         return hold
 
     def __reduce__(self):
-        raise TypeError(f"collection {self.name!r} belongs to an open database and cannot be "
-                        "pickled: send the database's path and the name, and open it there")
+        raise TypeError(f"cannot pickle collection {self.name!r}. Send the data directory and the "
+                        "collection name instead, and open the database in the other process")
 
     @property
     def name(self):
@@ -663,8 +663,7 @@ cdef class CollectionBase:
         if value is None:
             if not isinstance(id, str) and expected is None and expected_version is None:
                 return self._swap_request(id, consistency)
-            raise SchemaError("compare_and_swap needs a value: the fields to set when the document "
-                              "is as expected")
+            raise SchemaError("compare_and_swap requires value, the fields to write on a match")
         if type(value) is not dict:
             value = as_object("value", value, self._engine.default)
         if expected is not None and type(expected) is not dict:

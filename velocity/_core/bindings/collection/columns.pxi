@@ -159,7 +159,7 @@ cdef class ColumnsBase(CollectionBase):
         if filter is not None:
             compiled = filter if isinstance(filter, Filter) else self._filter(filter)
             if compiled._names != self.c.names:
-                raise ValueError("a filter of another collection")
+                raise ValueError("the filter belongs to another collection")
         self._check()
         memset(&s, 0, sizeof(s))
         if compiled is None:
@@ -199,17 +199,19 @@ cdef class ColumnsBase(CollectionBase):
             try:
                 text = b"" if path is None else path.encode()
             except UnicodeEncodeError:
-                raise QueryError(f"{path!a}: a path is text that UTF-8 has") from None
+                raise QueryError(f"field path must be valid Unicode, got {path!a:.80}") from None
             status = columns_open(x, <const uint8_t *><const char *>text, <size_t>len(text))
             if status == VEL_E_INVALID or (path is not None and not text):
-                raise QueryError(f"{path!r:.80}: a path is names with dots between them")
+                raise QueryError(
+                    f"invalid field path {path!r:.80}: expected names separated by dots")
             self._check_columns(status, NULL)
         return 0
 
     @cython.final
     cdef int _check_columns(self, vel_status status, vel_error *error) except -1:
         if status == VEL_E_TOO_LARGE:
-            raise QueryError(f"there are more than {COLUMNS_MAX} fields: name those wanted")
+            raise QueryError(f"the documents have more than {COLUMNS_MAX} fields. Pass the fields "
+                             "to read")
         if status:
             self._check()
             raise_status(self.e, status, error)

@@ -22,8 +22,8 @@ cdef list conflicts_of(vel_error *error):
 cdef int raise_conflict(vel_error *error) except -1:
     """Raise UniqueError for a write of a key that another document has."""
     value, existing, other = conflicts_of(error)[0]
-    raise UniqueError(f"{text_of(error.what)}: {value!r} is held by document {existing!r}; "
-                      f"document {other!r} was not written")
+    raise UniqueError(f"duplicate value in {text_of(error.what)}: document {existing!r} already "
+                      f"has {value!r}, so document {other!r} was not written")
 
 
 @cython.final
@@ -36,7 +36,7 @@ cdef class Index:
     cdef object where          # keeps a partial index's filter alive for the core
 
     def __init__(self):
-        raise TypeError("find_index makes them")
+        raise TypeError("Index cannot be instantiated. Use find_index()")
 
     def __dealloc__(self):
         if self.ix != NULL:
@@ -94,7 +94,7 @@ cdef class Index:
         try:
             for value in values:
                 if i == self.ix.field_count:
-                    raise ValueError(f"index {self.name!r} has {i} fields")
+                    raise ValueError(f"too many values: index {self.name!r} has {i} fields")
                 pykey_append(value, self.ix.descending[i] != 0, <size_t>-1, &key)
                 i += 1
             return (<const char *>key.data)[:key.size] if key.size else b""
@@ -237,14 +237,13 @@ cdef class Index:
 
 cdef bytes index_name(object name):
     if not isinstance(name, str):
-        raise SchemaError(f"the name of an index must be a str, not {type(name).__name__}")
+        raise SchemaError(f"index name must be a string, got {type(name).__name__}")
     try:
         encoded = name.encode()
     except UnicodeEncodeError:
-        raise SchemaError(
-            f"the name of an index must be encodable in UTF-8, {name!r:.80} is not") from None
+        raise SchemaError(f"index name must be valid Unicode, got {name!r:.80}") from None
     if not encoded or b"\0" in encoded:
-        raise SchemaError(f"the name of an index must not be empty or have a NUL, not {name!r:.80}")
+        raise SchemaError(f"index name must not be empty or contain NUL, got {name!r:.80}")
     return encoded
 
 
@@ -289,8 +288,8 @@ cdef class _IndexDefinition:
             # No owner: the engine references the filter, so the filter must not reference it.
             self.filter = filter_new(where, collection.c.names, ())
             if self.filter.f.needs_python:
-                raise QueryError("where: a partial index takes no $regex and no $jsonSchema, and "
-                                 "of $expr only comparisons of fields")
+                raise QueryError("the where filter of a partial index does not support $regex or "
+                                 "$jsonSchema, and supports $expr only for comparisons of fields")
             self.d.where = <index_where *>&self.filter.f
             self.condition = condition = repr(where).encode()
             self.d.where_hash = xxh3_64(<const char *>condition, len(condition), 0)
@@ -326,12 +325,12 @@ cdef class _IndexDefinition:
 cdef int raise_create_error(CollectionBase collection, name, vel_status status,
                             vel_error *error) except -1:
     if status == VEL_E_UNIQUE:
-        shown = "; ".join(f"{value!r} of documents {a!r} and {b!r}"
+        shown = "; ".join(f"documents {a!r} and {b!r} both have {value!r}"
                           for value, a, b in conflicts_of(error))
-        raise UniqueError(f"{text_of(error.what)} cannot be unique: {shown}; nothing was changed")
+        raise UniqueError(f"cannot create {text_of(error.what)}: {shown}. Nothing was changed")
     if status == VEL_NOT_FOUND:
         collection._check()
-        raise NotFoundError(f"index {name!r} was dropped while it was built")
+        raise NotFoundError(f"index {name!r} was dropped while it was being built")
     raise_status(collection.e, status, error)
 
 

@@ -72,7 +72,7 @@ cdef class FromDocument:
             return self
         document = (<OfDocument?>holder)._document
         if document is None:
-            raise AttributeError(f"{owner.__name__!r} object has no {self._name!r} yet")
+            raise AttributeError(f"{owner.__name__!r} object has no attribute {self._name!r} yet")
         value = self._value(document)
         if PyUnicode_CheckExact(value) or PyLong_CheckExact(value):
             return value
@@ -88,7 +88,7 @@ cdef class FromDocument:
             return self._make(document)
         found = value_at(document, self._path)
         if found == NULL:
-            raise AttributeError(f"document {document.id!r} has no {'.'.join(self._path)!r}")
+            raise AttributeError(f"document {document.id!r} has no field {'.'.join(self._path)!r}")
         value = pyobject_steal(found)
         if self._make is not None and type(value) is str:
             return self._make(value)

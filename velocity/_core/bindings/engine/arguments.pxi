@@ -14,7 +14,8 @@ cdef void wait_turn() noexcept:
 cdef bytes directory_bytes(object data_dir):
     path = os.fsencode(os.path.abspath(data_dir))
     if len(path) > 900:
-        raise ConfigError(f"data_dir is too long: {len(path)} bytes, at most 900")
+        raise ConfigError("the absolute path of data_dir must be at most 900 bytes, "
+                          f"got {len(path)}")
     return path
 
 
@@ -38,14 +39,15 @@ cdef int64_t expiry_of(object ttl, int64_t now) except -1:
         ttl = ttl.total_seconds() if isinstance(ttl, timedelta) else plain(ttl)
         if isinstance(ttl, bool) or not isinstance(ttl, (int, float)):
             raise SchemaError(
-                f"ttl must be a number of seconds or a timedelta, not {type(ttl).__name__}")
+                f"ttl must be a number of seconds or a timedelta, got {type(ttl).__name__}")
     cdef double seconds
     try:
         seconds = ttl
     except OverflowError:
         seconds = math.inf
     if not 0 < seconds <= TTL_MAX:
-        raise SchemaError(f"ttl must be more than 0 and at most {TTL_MAX:.0f} seconds, not {ttl!r}")
+        raise SchemaError(
+            f"ttl must be greater than 0 and at most {TTL_MAX:.0f} seconds, got {ttl!r:.80}")
     return now + <int64_t>(seconds * 1e9) + 1
 
 
@@ -56,6 +58,6 @@ cpdef tuple as_pair(object pair):
     try:
         id, fields = pair
     except (TypeError, ValueError):
-        raise SchemaError("must be a pair (id, fields) or a Document, not "
+        raise SchemaError("expected an (id, fields) pair or a Document, got "
                           f"{type(pair).__name__}") from None
     return id, fields

@@ -140,7 +140,7 @@ cdef class _Batch:
             (<vel_write *>self.writes.data)[self.count() - 1].require = REQUIRE_PRESENT_OR_SKIP
             return 0
         else:
-            raise SchemaError(f"unknown kind of operation {kind!r}")
+            raise SchemaError(f"unknown operation kind {kind!r}")
         if expected is not None:
             w.flags |= WRITE_IF_STAMP
             w.expected_stamp = expected
@@ -236,19 +236,22 @@ cdef int raise_unmet(str name, object id, int unmet) except -1:
     """Raise the exception for an unmet precondition on document `id` of collection `name`."""
     if unmet == UNMET_PRESENT:
         raise DuplicateKeyError(
-            f"collection {name!r} already has a document {id!r}; use put or update to change it")
+            f"document {id!r} already exists in collection {name!r}. Use put() or update() to "
+            "change it")
     if unmet == UNMET_ABSENT:
         raise NotFoundError(f"collection {name!r} has no document {id!r}")
     if unmet == UNMET_DROPPED:
         raise NotFoundError(f"collection {name!r} was dropped")
     if unmet == UNMET_UNCHANGED:
-        raise ConflictError(f"collection {name!r} was changed meanwhile; run the transaction again")
+        raise ConflictError(f"collection {name!r} was modified concurrently. Retry the transaction")
     raise ConflictError(
-        f"document {id!r} of collection {name!r} was changed meanwhile; run the transaction again")
+        f"document {id!r} of collection {name!r} was modified concurrently. Retry the transaction")
 
 
 cdef int raise_invalid_document(vel_write *w, vel_error *error) except -1:
     """Raise SchemaError for a document that violates its collection's schema."""
     name = text_of(w.collection.name)
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL)
-    raise SchemaError(f"collection {name!r}, document {id!r}: {text_of(error.what)}")
+    undeclared, *declared = text_of(error.path).split("\n")  # see schema_fit
+    hint = did_you_mean(undeclared, declared) if declared else ""
+    raise SchemaError(f"collection {name!r}, document {id!r}: {text_of(error.what)}{hint}")

@@ -36,7 +36,7 @@ def count_calls(Engine engine not None, slow=None):
     """
     cdef vel_calls *calls = calls_begin(&engine.e.calls)
     if calls == NULL:
-        raise MemoryError("no memory to count calls")
+        raise MemoryError("out of memory for call statistics")
     if slow is not None:
         calls.slow_ns = <int64_t>(slow * 1e9)
 

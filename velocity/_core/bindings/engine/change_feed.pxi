@@ -108,8 +108,8 @@ cdef class ChangeReader:
             return True
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(
-                f"collection {self.collection.name!r}: what follows sequence {self.r.seq} is no "
-                "longer kept, the watcher fell too far behind; read the collection and watch anew")
+                f"the change stream of collection {self.collection.name!r} fell too far behind: "
+                f"the changes after sequence {self.r.seq} are no longer retained. {WATCH_AGAIN}")
         if status:
             self.collection._check()
             raise_status(self.collection.e, status, &error)
@@ -165,7 +165,7 @@ cdef class ChangeReader:
             gil_request()
         gil_acquired()
         if status == VEL_E_CLOSED:
-            raise DatabaseClosedError("the database is closed: open it again")
+            raise DatabaseClosedError("the database is closed")
         return status != VEL_BUSY
 
     def stop(self):
@@ -218,9 +218,12 @@ cdef str kind_of_change(const change_item *item, const vel_record *r):
     return "insert" if r.version == 1 else "update"
 
 
+cdef str WATCH_AGAIN = "Read the collection again, then start a new change stream"
+
+
 cdef str history_text(CollectionBase c, uint64_t since, uint64_t floor, uint64_t newest):
     if since > newest:
-        return (f"since: sequence {since} is not in the log, which ends at {newest}: it is another "
-                "database's, or was lost in a crash; read the collection and watch anew")
-    return (f"since: what followed sequence {since} was compacted away, the log goes back to "
-            f"{floor}; read the collection and watch anew")
+        return (f"since={since} is beyond the end of the log (sequence {newest}): it came from "
+                f"another database, or from a write lost in a crash. {WATCH_AGAIN}")
+    return (f"the changes after since={since} were removed by compaction (the lowest valid value "
+            f"is {floor}). {WATCH_AGAIN}")

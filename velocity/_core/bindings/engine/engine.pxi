@@ -68,10 +68,10 @@ cdef class Engine:
         self.index_filters = {}
         log_reports()
         if status == VEL_E_MEMORY_LIMIT:
-            raise MemoryLimitError(f"{data_dir or 'memory'}: what is there takes more than "
-                                   f"max_memory ({max_memory} bytes); raise it")
+            raise MemoryLimitError(f"{data_dir or 'memory'}: the database does not fit in "
+                                   f"max_memory ({max_memory} bytes). Increase max_memory")
         if status == VEL_NOT_FOUND:
-            raise NotFoundError(f"{data_dir}: there is no database")
+            raise NotFoundError(f"{data_dir}: no database found")
         if status == VEL_BUSY:
             raise UnavailableError(f"{data_dir}: {OWNER_UNRESPONSIVE}", "not-applied")
         if status:
@@ -164,8 +164,8 @@ cdef class Engine:
         return text_of(self.e.options.data_dir)
 
     def __reduce__(self):
-        raise TypeError("a database belongs to the process that opened it and cannot be pickled: "
-                        "send its path, and open it there, with share=True in both")
+        raise TypeError("cannot pickle a database. Send its data directory instead, and open it "
+                        "with share=True in both processes")
 
     def close(self):
         """Close the handle and, if it is the last, sync and close the engine. Idempotent.

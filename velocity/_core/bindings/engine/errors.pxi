@@ -13,19 +13,19 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     if status == VEL_E_PYTHON:
         return -1
     if status == VEL_E_NOMEM:
-        raise MemoryError("the operating system has no memory")
+        raise MemoryError("out of memory")
     if status == VEL_E_MEMORY_LIMIT and e != NULL and not e.options.max_memory:
         raise MemoryLimitError(
-            "the records, tables and indexes of one database take 128 GiB of memory at most; "
-            "nothing was changed; hybrid and persistent keep less of it in memory")
+            "the documents and indexes of a database can use at most 128 GiB of memory. Nothing "
+            "was changed. The hybrid and persistent storage modes keep less data in memory")
     if status == VEL_E_MEMORY_LIMIT and e != NULL and engine_is_cache(e):
         raise MemoryLimitError(
-            f"this takes more than max_memory ({e.options.max_memory} bytes) allows: a document or "
-            "batch may take half of it; nothing was changed; raise max_memory")
+            f"the write is too large for max_memory ({e.options.max_memory} bytes): a document or "
+            "batch can use at most half of it. Nothing was changed. Increase max_memory")
     if status == VEL_E_MEMORY_LIMIT:
         raise MemoryLimitError(
-            f"max_memory ({e.options.max_memory if e != NULL else 0} bytes) is reached and nothing "
-            "was changed; delete documents or raise max_memory")
+            f"the operation would exceed max_memory ({e.options.max_memory if e != NULL else 0} "
+            "bytes). Nothing was changed. Delete documents or increase max_memory")
     if status == VEL_E_IO or status == VEL_E_FAILED or status == VEL_E_FULL:
         raise StorageError(error.sys_errno, f"{error_location(error)}{text_of(error.what)}")
     if status == VEL_E_CORRUPT:
@@ -38,11 +38,11 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     if status == VEL_E_LOCKED:
         pid = error.offset or None
         raise DatabaseLockedError(
-            f"{error_location(error)}{text_of(error.what)}; {locked_advice()}", pid)
+            f"{error_location(error)}{text_of(error.what)}. {locked_advice()}", pid)
     if status == VEL_E_CLOSED:
-        raise DatabaseClosedError("the database is closed: open it again")
+        raise DatabaseClosedError("the database is closed")
     if status == VEL_E_READ_ONLY:
-        raise ReadOnlyError("the database was opened with read_only=True; open it without to write")
+        raise ReadOnlyError("cannot write: the database was opened with read_only=True")
     if status == VEL_E_INVALID:
         raise ConfigError(f"{error_location(error)}{text_of(error.what)}")
     if status == VEL_E_UNIQUE:
@@ -54,10 +54,9 @@ cdef str locked_advice():
     """Return advice for a directory that another process has locked."""
     processes = sys.modules.get("multiprocessing.process")
     if processes is not None and getattr(processes.current_process(), "_inheriting", False):
-        return ("multiprocessing runs the main module again in each process that it starts: open "
-                'the database inside a function, or under `if __name__ == "__main__":`')
-    return ("close it there first, or open it with share=True there and here; read_only=True reads "
-            "beside it")
+        return ("Open the database inside a function or under `if __name__ == \"__main__\":`, "
+                "because multiprocessing imports the main module in every process it starts")
+    return "Use share=True in every process, or read_only=True to read without the lock"
 
 
 cdef extern from "python/pycodec.h":
@@ -99,9 +98,9 @@ cdef int raise_unusable(vel_engine *e) except -1:
     """Raise if the engine is closed or was inherited through a fork."""
     cdef vel_status status = engine_usable(e)
     if status == VEL_E_CLOSED:
-        raise DatabaseClosedError("the database is closed: open it again")
+        raise DatabaseClosedError("the database is closed")
     if status == VEL_E_LOCKED:
         raise DatabaseLockedError(
-            f"the database was opened by process {e.pid}, before this one was forked from it: open "
-            "it after the fork", e.pid)
+            f"the database was opened by process {e.pid} before this process was forked. Open it "
+            "after the fork", e.pid)
     return 0

@@ -22,7 +22,7 @@ cdef extern from "follow/follow.h" nogil:
 DEF WAIT_MAX = 1e9  # seconds
 
 cdef str OWNER_UNRESPONSIVE = (
-    "what its owner wrote last is not on disk after seconds: look at that process, and at the disk")
+    "timed out waiting for the owner to sync its last writes. Check that process and the disk")
 
 
 cdef extern from "Python.h" nogil:
@@ -147,8 +147,8 @@ def follow_catch_up(Engine engine not None, double timeout):
         status = c_follow_poll(root.follower, ns, &error)
     if status == VEL_BUSY:
         raise UnavailableError(
-            f"what was written before is not seen here after {timeout:g} seconds; health() says "
-            "why, if it is known", "not-applied")
+            f"this read-only process did not catch up with the owner within {timeout:g} seconds. "
+            "Check health() for the cause", "not-applied")
     if status:
         raise_status(root.e, status, &error)
 

@@ -46,7 +46,7 @@ def exchange(connection not None, FastPathCall call not None):
     cdef double silence = connection.silence
     cdef int fd = connection.socket.fileno(), ms = <int>min(1000 * silence, WAIT_MS)
     if size > FRAME_PAYLOAD_MAX:
-        raise ValueError("a call that takes several frames")
+        raise ValueError("the request does not fit in one frame")
     with nogil:
         received = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
                                   sizeof(stack))

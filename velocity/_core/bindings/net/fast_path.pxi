@@ -150,8 +150,7 @@ cdef class RemoteNames:
                          ttl=None):
         cdef FastPathCall call
         if value is None:
-            raise SchemaError("compare_and_swap needs a value: the fields to set when the document "
-                              "is as expected")
+            raise SchemaError("compare_and_swap requires value, the fields to write on a match")
         if type(value) is not dict:
             value = as_object("value", value, self.default)
         if expected is not None and type(expected) is not dict:
@@ -192,7 +191,7 @@ cdef class RemoteNames:
 
 
 cdef int raise_unreadable() except -1:
-    raise StorageError(errno.EPROTO, "the server's answer cannot be read: is it VelocityDB?")
+    raise StorageError(errno.EPROTO, "invalid reply. Check that the server is VelocityDB")
 
 
 cdef FastPathCall fast_path_call(RemoteNames of, int verb, int kind, int require, object id,

@@ -40,7 +40,7 @@ cdef class Mailbox:
     def __cinit__(self, int memory, int fd, double silence):
         self.box = mailbox_map(memory)
         if self.box == NULL:
-            raise MemoryError("the memory that a server shares cannot be mapped")
+            raise MemoryError("cannot map the server's shared memory")
         self.fd, self.silence = fd, <int64_t>(silence * 1e9)
 
     def __dealloc__(self):
@@ -54,7 +54,7 @@ cdef class Mailbox:
         cdef size_t size = len(payload)
         cdef mail_reply outcome = REPLY_SIGNAL
         if size > MAIL_REQUEST_MAX:
-            raise ValueError("a request that has no room in a mailbox")
+            raise ValueError("the request does not fit in the mailbox")
         self.count += 1
         self.reply_pending = True
         with nogil:

@@ -86,7 +86,7 @@ def message_decode(bytes message not None, unmark not None, int raw_level=-1):
     cdef const uint8_t *begin = message
     cdef reader r = reader(<PyObject *>unmark, raw_level)
     if not message:
-        raise ValueError("malformed message: it is empty")
+        raise ValueError("malformed message: no data")
     return get_fields(begin, begin + len(message), &r, 0)
 
 
@@ -136,7 +136,7 @@ cdef struct writer:
 cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
     if size > w.size_max or w.out.size > w.size_max - size:
         raise SchemaError(
-            f"a message takes at most {w.size_max:,} bytes: send or ask for less at once")
+            f"a message must be at most {w.size_max:,} bytes. Send or request less data at a time")
     if buffer_reserve(&w.out, size) != VEL_OK:
         raise MemoryError
     memcpy(w.out.data + w.out.size, bytes, size)
@@ -152,7 +152,7 @@ cdef bytes written(writer *w):
 cdef inline int put_count(writer *w, size_t count) except -1:
     cdef uint8_t stack[5]
     if count > BODY_FIELDS_MAX:
-        raise SchemaError(f"a message holds at most {BODY_FIELDS_MAX} values side by side")
+        raise SchemaError(f"a list or dict in a message is limited to {BODY_FIELDS_MAX} items")
     return put_bytes(w, stack, <size_t>(varint_write(stack, <uint32_t>count) - stack))
 
 
@@ -185,7 +185,7 @@ cdef int put_container(writer *w, value, mark, int depth) except -1:
         put_fields(w, value, mark, depth + 1)
     size = w.out.size - begin - 5
     if size > <size_t>0xFFFFFFFF:
-        raise SchemaError("a message holds at most 4 GiB")
+        raise SchemaError("a message must be at most 4 GiB")
     for n in range(4):
         w.out.data[begin + 1 + n] = <uint8_t>(size >> (8 * n) & 0xFF)
     return 0
@@ -254,7 +254,7 @@ cdef dict get_fields(const uint8_t *p, const uint8_t *end, const reader *r, int 
         fields[name] = get_value(&p, end, r, depth)
         count -= 1
     if p is not end or count:
-        raise ValueError("malformed message: a bad object")
+        raise ValueError("malformed message: invalid object")
     return fields
 
 
@@ -265,7 +265,7 @@ cdef object get_scalar(const uint8_t *p, const uint8_t *next):
     value = value_decode(p, next, no_names)
     if (type(value) is str and PyUnicode_IS_ASCII(value)
             and not ascii_valid(PyUnicode_1BYTE_DATA(value), len(<str>value))):
-        raise ValueError("malformed message: a string that is not ASCII")
+        raise ValueError("malformed message: invalid ASCII string")
     return value
 
 
@@ -274,12 +274,12 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
     cdef const uint8_t *next = value_skip(p, end)
     cdef uint32_t count
     if next is NULL:
-        raise ValueError("malformed message: an unknown tag or a value cut off")
+        raise ValueError("malformed message: unknown type tag or truncated value")
     at[0] = next
     if not TAG_LIST8 <= p[0] <= TAG_OBJECT32:
         return get_scalar(p, next)
     if depth == MESSAGE_DEPTH_MAX:
-        raise ValueError("malformed message: nested too deep")
+        raise ValueError("malformed message: nested too deeply")
     cdef bint is_list = p[0] <= TAG_LIST32
     if is_list and depth == r.raw_depth:
         return (<const char *>p)[:next - p]
@@ -293,5 +293,5 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
         items.append(get_value(&p, next, r, depth + 1))
         count -= 1
     if p is not next:
-        raise ValueError("malformed message: a bad list")
+        raise ValueError("malformed message: invalid list")
     return items

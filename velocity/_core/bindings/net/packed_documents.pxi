@@ -45,18 +45,28 @@ def unpack_documents(bytes names not None, bytes records not None):
     cdef const uint8_t *end = at + len(records)
     cdef list documents = []
     if len(names) < 8 or not load_u32(defined) or not shared.learn(defined, len(names)):
-        raise ValueError("malformed message: bad names of fields")
+        raise ValueError("malformed message: invalid field names")
     while at < end:
         if fast_path_check_record(at, end - at, shared.names):
-            raise ValueError("malformed message: a bad document")
+            raise ValueError("malformed message: invalid document")
         documents.append(document_new(shared, shared.names, at))
         at += vel_align8(record_size(at))
     return documents
 
 
 def make_documents(records):
-    """Documents that behave like those read from an engine. A record is (id, fields, version,
-    created, modified, expires), with times in ns since 1970. Raises SchemaError."""
+    """Build documents, with their versions and times, from a backend's stored records.
+
+    Args:
+        records: Tuples of `(id, fields, version, created, modified, expires)`. Times are in
+            nanoseconds since the Unix epoch; `expires` is 0 for a document that never expires.
+
+    Returns:
+        One `Document` per record, in order.
+
+    Raises:
+        SchemaError: An id is invalid, or a field has a value that documents cannot hold.
+    """
     cdef _SharedNames shared = _SharedNames.__new__(_SharedNames)
     cdef vel_record r
     cdef vel_buffer body, record

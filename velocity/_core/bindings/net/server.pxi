@@ -65,7 +65,7 @@ def read_mark(bytes data not None):
     """
     cdef vel_mark mark
     if <size_t>len(data) != sizeof(mark):
-        raise ValueError(f"a mark must have {MARK_SIZE} bytes, got {len(data)}")
+        raise ValueError(f"a request mark must be {MARK_SIZE} bytes, got {len(data)}")
     memcpy(&mark, <const char *>data, sizeof(mark))
     return mark.generation, mark.request, mark.seq, mark.catalog != 0
 
@@ -111,7 +111,7 @@ cdef class FastPathHandler:
                 engine_leave(e)
         try:
             if status == VEL_E_INVALID:
-                raise ValueError(f"a request that cannot be read: {text_of(result.why)}")
+                raise ValueError(f"malformed request: {text_of(result.why)}")
             if status == VEL_E_SCHEMA:
                 raise_invalid_document(&result.failed, &error)
             if status:
@@ -142,7 +142,7 @@ cdef class Request:
     @property
     def payload(self):
         if self.job == NULL:
-            raise ValueError("the request has been answered")
+            raise ValueError("the request has already been answered")
         return PyBytes_FromStringAndSize(<const char *>self.job.payload.data,
                                          self.job.payload.size)
 
@@ -157,7 +157,7 @@ cdef class Request:
         cdef const uint8_t *data = &payload[0] if payload.shape[0] else NULL
         cdef size_t size = payload.shape[0]
         if job == NULL:
-            raise ValueError("the request has been answered")
+            raise ValueError("the request has already been answered")
         self.job = NULL
         with nogil:
             server_reply(self._server.s, job, kind, data, size)
@@ -190,7 +190,8 @@ cdef class SocketServer:
         cdef int64_t ns = <int64_t>(stall_timeout * 1e9)
         cdef vel_mark *mark_memory = NULL
         if count > SERVER_SOCKETS_MAX or len(refusals) != REFUSALS:
-            raise ValueError(f"at most {SERVER_SOCKETS_MAX} sockets, and {REFUSALS} refusals")
+            raise ValueError(
+                f"expected at most {SERVER_SOCKETS_MAX} sockets and {REFUSALS} refusals")
         for i in range(count):
             fds[i] = sockets[i]
         for i in range(<size_t>REFUSALS):
@@ -198,7 +199,7 @@ cdef class SocketServer:
             payloads[i].size = len(<bytes>refusals[i])
         if marks is not None:
             if <size_t>marks.shape[0] < CONNECTIONS_MAX * sizeof(vel_mark):
-                raise ValueError(f"marks: has to have room for {CONNECTIONS_MAX}")
+                raise ValueError(f"marks must hold at least {CONNECTIONS_MAX} request marks")
             mark_memory = <vel_mark *>&marks[0]
         error.path[0] = error.what[0] = 0
         self._handler, self._marks = handler, marks

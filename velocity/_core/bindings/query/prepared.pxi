@@ -71,7 +71,7 @@ cdef class PreparedClaim:
         """
         fields = {**constants, **dict.fromkeys(given + timed)}
         if has_operators(fields) or len(fields) < len(constants) + len(given) + len(timed):
-            raise QueryError("a prepared claim sets fields, each of them once")
+            raise QueryError("a prepared claim must set each field once, without operators")
         self._collection, self._filter, self._sort = collection, filter, sort
         self._constants, self._given, self._timed = constants, given, timed
         self._listless = listless
@@ -100,7 +100,7 @@ cdef class PreparedClaim:
         with cython.critical_section(self):
             bound = self._bound
         if len(values) != len(self._given):
-            raise TypeError(f"{len(self._given)} values are wanted, not {len(values)}")
+            raise TypeError(f"expected {len(self._given)} values, got {len(values)}")
         if bound is None or not self._collection._is_current(bound.cached):
             bound = self._prepare()
         if bound is not None:

@@ -122,12 +122,20 @@ cdef object copy_filter(object value):
 cdef class QueryResult:
     """The documents that a query found, in order.
 
-    `documents` has at most `limit` items, and `has_more` is true if more follow. `total` is the
-    number of matches. It is counted on first access, so it reflects writes made since the query. In
-    asyncio, await `count` instead.
+    A result supports iteration, `len()`, indexing and slicing. Queries such as `find` return it;
+    applications do not need to construct one.
+
+    Args:
+        documents: The documents found.
+        has_more: Whether more matches follow them.
+        total: The number of matches, or `None` to count them on first access.
+        collection: The collection in which to count them.
+        filter: The filter with which to count them.
     """
     cdef readonly list documents
+    """The documents found, at most `limit` of them."""
     cdef readonly bint has_more
+    """Whether more matches follow the last document returned."""
     cdef object _total         # None until counted
     cdef object _collection, _filter
     cdef double _staleness
@@ -141,6 +149,11 @@ cdef class QueryResult:
 
     @property
     def total(self):
+        """The number of all matches, regardless of `limit` and `offset`.
+
+        It may be counted on first access, and then reflects writes made since the query. With
+        asyncio, await the collection's `count` instead.
+        """
         with cython.critical_section(self):
             if self._total is not None:
                 return self._total
@@ -152,7 +165,10 @@ cdef class QueryResult:
 
     @property
     def staleness(self):
-        """See Document.staleness."""
+        """The replication lag in seconds of the node that served the read.
+
+        It is 0.0 unless the read used a weaker consistency level than the collection's.
+        """
         return self._staleness
 
     def _set_staleness(self, double seconds):
@@ -172,12 +188,12 @@ cdef class QueryResult:
         return self.documents[place]
 
     def __repr__(self):
-        more = ", more follow" if self.has_more else ""
+        more = ", more available" if self.has_more else ""
         return f"<velocity.QueryResult of {len(self.documents)} documents{more}>"
 
     def _repr_html_(self):
         from velocity._core.html import table  # only notebooks need it
-        return table(self.documents, "More follow." if self.has_more else "")
+        return table(self.documents, "More documents match." if self.has_more else "")
 
 
 class IndexGone(Exception):

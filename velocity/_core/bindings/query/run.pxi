@@ -313,8 +313,8 @@ cdef int sort_fields(vel_sort *s, object order) except -1:
     for path, direction in order:
         text = (<str>path).encode()
         if sort_by(s, text, <size_t>len(text), direction < 0):
-            raise QueryError(f"sort: cannot sort by {path!r}: it is too long, or there are too "
-                             "many fields")
+            raise QueryError(f"cannot sort by {path!r:.80}: the field path is invalid or too long, "
+                             "or the sort has more than 32 fields")
     return 0
 
 

@@ -115,7 +115,7 @@ cdef class LastWriteWinsBatch:
 
 cdef int read_remote_write(bytes write, vel_remote_write *out) except -1:
     if not write_codec_read(write, len(write), out):
-        raise ValueError("malformed message: a bad write")
+        raise ValueError("malformed message: invalid write")
     return 0
 
 
