@@ -3,7 +3,8 @@
  * Sequence numbers and log addresses repeat when a directory is replaced by an earlier copy of
  * itself, or when a power failure loses the end of the log. Histories diverge only when the
  * database is opened, so each open for writing begins a session with a random id. A session and a
- * log position together identify one state of the documents. docs/internals/formats.md specifies the bytes.
+ * log position together identify one state of the documents. docs/internals/formats.md specifies
+ * the bytes.
  *
  * Threads: works on its arguments, and reads or writes the file: without the GIL.
  */

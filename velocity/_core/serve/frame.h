@@ -1,4 +1,5 @@
-/* frame.h: the wire frames that clients and servers exchange. docs/internals/wire-protocol.md specifies the bytes.
+/* frame.h: the wire frames that clients and servers exchange.
+ * docs/internals/wire-protocol.md specifies the bytes.
  *
  * A message is one frame, or several consecutive frames of the same request. All but the last have
  * FRAME_MORE.

@@ -2,7 +2,8 @@
  *
  * It supplements the connection between two processes on one machine. A call takes two wake-ups and
  * no copy through the kernel. The connection stays open: each side detects the other's exit by its
- * closing, and messages that do not fit go over it. docs/internals/wire-protocol.md specifies the bytes.
+ * closing, and messages that do not fit go over it. docs/internals/wire-protocol.md specifies the
+ * bytes.
  *
  * Threads: one client thread at a time, and one server thread.
  */

@@ -1,8 +1,9 @@
 /* request_mark.h: records the progress of a client's request, in case the server is killed.
  *
- * A request mark is in a mapped file that the client can read (docs/internals/formats.md, "SHARED"). A write
- * stores the sequence number of its frame there before the frame is complete. After a kill,
- * recovery finds the log's last sequence number: the write was applied if its own is not greater.
+ * A request mark is in a mapped file that the client can read (docs/internals/formats.md,
+ * "SHARED"). A write stores the sequence number of its frame there before the frame is complete.
+ * After a kill, recovery finds the log's last sequence number: the write was applied if its own is
+ * not greater.
  *
  * Threads: a mark belongs to one connection and describes its latest request. All fields are
  * atomic, and are stored in an order that keeps the mark valid if the process dies at any point.
