@@ -1,4 +1,4 @@
-"""backup, restore, repair: a database in one file, and back; what is left of a damaged one."""
+"""The commands backup, restore and repair."""
 
 from __future__ import annotations
 
@@ -11,36 +11,61 @@ from velocity.py.cli.admin.maintenance import human_size
 from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.json_text import print_result
-from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
 
 
 def add_commands(commands: Any) -> None:
-    save = add_command(commands, "backup", run_backup, "write the database to one file")
-    add_database(save)
-    save.add_argument("file")
-    save.add_argument("--since", metavar="FILE", help="an earlier backup: only what changed")
+    parser = add_command(
+        commands,
+        "backup",
+        run_backup,
+        "write a full or incremental backup to a file",
+        ["backup -d shop full.vdb", "backup -d shop incremental.vdb --since full.vdb"],
+        "The database can be in use during the backup.",
+    )
+    add_database(parser)
+    parser.add_argument("file", help="backup file to write")
+    parser.add_argument(
+        "--since", metavar="FILE", help="write only the changes since this earlier backup"
+    )
+    add_json(parser)
 
-    load = add_command(commands, "restore", run_restore, "make a new database of backups")
-    add_database(load)
-    load.add_argument("file", nargs="+", help="a backup, then those that go on from it")
+    parser = add_command(
+        commands,
+        "restore",
+        run_restore,
+        "restore a database from backups",
+        ["restore -d restored full.vdb incremental.vdb"],
+    )
+    add_files(parser, "new or empty data directory to restore into")
+    parser.add_argument(
+        "file", nargs="+", help="a full backup, then its incremental backups from oldest to newest"
+    )
+    add_json(parser)
 
-    mend = add_command(commands, "repair", run_repair, "save what can be read of a damaged one")
-    mend.add_argument("source", metavar="FROM", help="the damaged data directory; stays as it is")
-    mend.add_argument("target", metavar="TO", help="a new or empty directory")
-    for parser in (save, load, mend):
-        add_json(parser)
+    parser = add_command(
+        commands,
+        "repair",
+        run_repair,
+        "recover readable data from a corrupt database",
+        ["repair shop repaired"],
+        "Lists the data that could not be recovered, and exits with 1 if there is any.",
+    )
+    parser.add_argument("source", metavar="FROM", help="corrupt data directory; it is not modified")
+    parser.add_argument("target", metavar="TO", help="new or empty directory for the result")
+    add_json(parser)
 
 
 def run_backup(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
-    what = "documents" if report.full else "changes"
+    unit = "documents" if report.full else "changes"
     print_result(
         options,
-        {"file": options.file, what: report.changes, "size": report.size},
-        f"{options.file}: {report.changes:,} {what}, {human_size(report.size)}",
+        {"file": options.file, unit: report.changes, "size": report.size},
+        f"{options.file}: {report.changes:,} {unit}, {human_size(report.size)}",
     )
     return 0
 

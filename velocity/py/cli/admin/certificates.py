@@ -1,4 +1,4 @@
-"""Certificates for the nodes of a cluster and for its clients, made with the program openssl."""
+"""Creates TLS certificates for cluster nodes and clients by running openssl."""
 
 from __future__ import annotations
 
@@ -30,36 +30,38 @@ authorityKeyIdentifier = keyid
 """
 
 
-def make_certificates(directory: str, wanted: Mapping[str, Sequence[str]]) -> list[str]:
-    """Make NAME.pem and NAME.key for each name and its hosts, and first ca.pem and ca.key unless
-    they are there. Returns the new files. Raises InputError, and changes nothing then."""
-    for name in wanted:
+def make_certificates(directory: str, hosts_by_name: Mapping[str, Sequence[str]]) -> list[str]:
+    """Create NAME.pem and NAME.key for each name, valid for its hosts. Return the new files.
+
+    ca.pem and ca.key are created unless they exist. If InputError is raised, no file is added.
+    """
+    for name in hosts_by_name:
         for file in (f"{name}.pem", f"{name}.key"):
             if os.path.lexists(os.path.join(directory, file)):
-                raise InputError(f"{directory}: {file} is there already: remove it for a new one")
-    has = [os.path.exists(os.path.join(directory, file)) for file in ("ca.pem", "ca.key")]
-    if any(has) and not all(has):
-        raise InputError(f"{directory}: ca.pem and ca.key belong together, and one is missing")
+                raise InputError(f"{directory}: {file} already exists. Remove it to replace it")
+    ca_exists = [os.path.exists(os.path.join(directory, file)) for file in ("ca.pem", "ca.key")]
+    if any(ca_exists) and not all(ca_exists):
+        raise InputError(f"{directory}: ca.pem or ca.key is missing. The CA requires both")
     os.makedirs(directory, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".new-", dir=directory) as fresh:
-        authority = directory if all(has) else fresh
-        if not all(has):
-            _make_authority(fresh)
-        for name, hosts in wanted.items():
-            _make_certificate(fresh, authority, name, hosts)
-        made = sorted(each for each in os.listdir(fresh) if each.endswith((".pem", ".key")))
-        for file in made:
-            os.rename(os.path.join(fresh, file), os.path.join(directory, file))
-    return made
+    with tempfile.TemporaryDirectory(prefix=".new-", dir=directory) as staging:
+        authority = directory if all(ca_exists) else staging
+        if not all(ca_exists):
+            _make_authority(staging)
+        for name, hosts in hosts_by_name.items():
+            _make_certificate(staging, authority, name, hosts)
+        created = sorted(each for each in os.listdir(staging) if each.endswith((".pem", ".key")))
+        for file in created:
+            os.rename(os.path.join(staging, file), os.path.join(directory, file))
+    return created
 
 
 def checked_host(host: str) -> str:
-    """As a certificate names it. Raises InputError."""
+    """Return a host as a subjectAltName entry. Raises InputError if it is invalid."""
     try:
         return f"IP:{ipaddress.ip_address(host)}"
     except ValueError:
         if not _HOST.fullmatch(host):
-            raise InputError(f"{host!r} is no host: give an IP address or a name") from None
+            raise InputError(f"host must be an IP address or a DNS name, got {host!r}") from None
         return f"DNS:{host}"
 
 
@@ -83,9 +85,9 @@ def _make_authority(directory: str) -> None:
 
 
 def _make_certificate(directory: str, authority: str, name: str, hosts: Sequence[str]) -> None:
-    named = ", ".join(map(checked_host, hosts))
+    alt_names = ", ".join(map(checked_host, hosts))
     settings = _write(
-        directory, "settings", _SETTINGS + (f"subjectAltName = {named}\n" if named else "")
+        directory, "settings", _SETTINGS + (f"subjectAltName = {alt_names}\n" if alt_names else "")
     )
     request = os.path.join(directory, "request")
     _openssl(
@@ -121,7 +123,7 @@ def _make_certificate(directory: str, authority: str, name: str, hosts: Sequence
 
 
 def _new_key(directory: str, name: str) -> list[str]:
-    """For the owner alone to read."""
+    """Create a key file with mode 0600, and return the openssl arguments that fill it."""
     path = _write(directory, f"{name}.key", "")
     os.chmod(path, 0o600)
     return [
@@ -148,6 +150,6 @@ def _openssl(*arguments: str) -> None:
             ["openssl", *arguments], capture_output=True, text=True, stdin=subprocess.DEVNULL
         )
     except FileNotFoundError:
-        raise InputError("certificates are made with the program openssl: install it") from None
+        raise InputError("openssl was not found. Install it to create certificates") from None
     if done.returncode:
         raise InputError(f"openssl {arguments[0]}: {done.stderr.strip() or 'failed'}")

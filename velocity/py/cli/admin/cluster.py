@@ -1,4 +1,4 @@
-"""cluster: the nodes of a cluster, and certificates for them."""
+"""The cluster command: membership and certificates."""
 
 from __future__ import annotations
 
@@ -6,43 +6,79 @@ import argparse
 from typing import Any
 
 from velocity.py.cli.admin.certificates import checked_host, make_certificates
+from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.database import connect_to
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, print_result
-from velocity.py.cli.common.options import add_command, add_json, add_served
+from velocity.py.cli.common.options import add_command, add_connection, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.config.cluster import checked_name
+from velocity.py.runtime.aliases import with_aliases
 
 
 def add_commands(commands: Any) -> None:
-    parser = add_command(commands, "cluster", None, "see, add and remove the nodes of a cluster")
-    below = parser.add_subparsers(metavar="ACTION", dest="action", required=True)
+    parser = add_command(
+        commands,
+        "cluster",
+        None,
+        "manage the nodes and certificates of a cluster",
+        ["cluster members --connect 127.0.0.1:7001"],
+    )
+    actions = parser.add_commands("action", help="the action to run")
 
-    members = _add_action(below, "members", run_members, "list the nodes")
-    add_json(members, "print a JSON line for each, with metadata and lag")
+    parser = add_command(
+        actions,
+        "members",
+        run_members,
+        "list the nodes with their state and role",
+        ["cluster members --connect 127.0.0.1:7001"],
+    )
+    _add_node_connection(parser)
+    add_json(parser, "output one JSON line per node, with its metadata and replication lag")
 
-    add = _add_action(below, "add", run_add, "let a node in, which then starts with --join")
-    add.add_argument("name")
-    add.add_argument("address", help="HOST:PORT where it will listen")
+    parser = add_command(
+        actions,
+        "add",
+        run_add,
+        "add a node to the cluster",
+        ["cluster add n4 127.0.0.1:7004 --connect 127.0.0.1:7001"],
+        "Then start the node with 'velocity serve --join'.",
+    )
+    _add_node_connection(parser)
+    parser.add_argument("name", help="id of the new node")
+    parser.add_argument("address", help="HOST:PORT on which the new node will listen")
 
-    remove = _add_action(below, "remove", run_remove, "remove a node for good, running or not")
-    remove.add_argument("name")
+    parser = add_command(
+        actions,
+        "remove",
+        run_remove,
+        "remove a node permanently",
+        ["cluster remove n4 --connect 127.0.0.1:7001"],
+        "The node does not have to be running. Its id cannot be reused.",
+    )
+    _add_node_connection(parser)
+    parser.add_argument("name", help="id of the node to remove")
 
-    certificates = add_command(below, "init-certs", run_certificates, "make certificates")
-    certificates.add_argument("directory", help="for ca.pem, NAME.pem and their keys")
-    certificates.add_argument(
+    parser = add_command(
+        actions,
+        "init-certs",
+        run_certificates,
+        "create TLS certificates for nodes and clients",
+        ["cluster init-certs certs n1=10.0.0.1 n2=10.0.0.2,db2.example.com admin"],
+        "Creates a CA too, unless the directory has one. Requires openssl.",
+    )
+    parser.add_argument("directory", help="directory for ca.pem, NAME.pem and their keys")
+    parser.add_argument(
         "names",
         nargs="+",
         metavar="NAME[=HOST,...]",
-        help="a node and the hosts of its addresses, or a client",
+        help="a node id with its host names or IP addresses, or a client name",
     )
-    add_json(certificates)
+    add_json(parser)
 
 
-def _add_action(commands: Any, name: str, run: Any, help: str) -> argparse.ArgumentParser:
-    parser = add_command(commands, name, run, help)
-    add_served(parser)
-    return parser
+def _add_node_connection(parser: Parser) -> None:
+    add_connection(parser, "address of any running node (required)")
 
 
 def run_members(options: argparse.Namespace) -> int:
@@ -50,14 +86,14 @@ def run_members(options: argparse.Namespace) -> int:
         members, lags = db.cluster.members(), db.cluster.lags()
     if options.json:
         for member in members:
-            print(dump_json({**vars(member), "lag": lags.get(member.node_id)}))
+            print(dump_json({**with_aliases(vars(member)), "lag": lags.get(member.node_id)}))
         return 0
     rows = [[each.node_id, each.address, each.state, each.role, each.error] for each in members]
     if on_terminal():
         for row, member in zip(rows, members):
             lag = lags.get(member.node_id)
             row.insert(4, "" if lag is None else f"{lag:.1f} s")
-        print_table(["node", "address", "state", "role", "behind", "trouble"], rows)
+        print_table(["node", "address", "state", "role", "lag", "error"], rows)
     else:
         for row in rows:
             print(" ".join(row).rstrip())
@@ -77,14 +113,14 @@ def run_remove(options: argparse.Namespace) -> int:
 
 
 def run_certificates(options: argparse.Namespace) -> int:
-    wanted = {}
+    hosts_by_name: dict[str, list[str]] = {}
     for each in options.names:
         name, _, hosts = each.partition("=")
-        if checked_name(name) == "ca" or name in wanted:
-            raise InputError(f"{name!r} is taken: each certificate has a name of its own")
-        wanted[name] = hosts.split(",") if hosts else []
-        for host in wanted[name]:
+        if checked_name(name) == "ca" or name in hosts_by_name:
+            raise InputError(f"certificate names must be unique and not 'ca', got {name!r}")
+        hosts_by_name[name] = hosts.split(",") if hosts else []
+        for host in hosts_by_name[name]:
             checked_host(host)
-    made = make_certificates(options.directory, wanted)
-    print_result(options, {"files": made}, *made)
+    created = make_certificates(options.directory, hosts_by_name)
+    print_result(options, {"files": created}, *created)
     return 0

@@ -12,21 +12,47 @@ from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.verify import verify
 from velocity.py.cli.common.database import check_exists, open_database
 from velocity.py.cli.common.json_text import print_result
-from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
+from velocity.py.runtime.aliases import without_aliases
 
 
 def add_commands(commands: Any) -> None:
-    status = add_command(commands, "status", run_status, "say whether the database is well")
-    stats = add_command(commands, "stats", run_stats, "print counters")
-    compact = add_command(commands, "compact", run_compact, "give back the space of old versions")
-    check = add_command(commands, "verify", run_verify, "read and check every file; change nothing")
-    for parser in (status, stats, compact, check):
+    status = add_command(
+        commands,
+        "status",
+        run_status,
+        "run health checks",
+        ["status -d shop"],
+        "Also reports which process has the database open. Exits with 1 if it is unhealthy.",
+    )
+    stats = add_command(
+        commands, "stats", run_stats, "print database statistics", ["stats -d shop --json"]
+    )
+    compact = add_command(
+        commands,
+        "compact",
+        run_compact,
+        "reclaim the disk space of overwritten and deleted documents",
+        ["compact -d shop"],
+    )
+    for parser in (status, stats, compact):
         add_database(parser)
         add_json(parser)
 
+    parser = add_command(
+        commands,
+        "verify",
+        run_verify,
+        "check a database or a backup for corruption",
+        ["verify -d shop", "verify -d full.vdb"],
+        "Reads every file and modifies nothing. Exits with 1 if it finds a problem.",
+    )
+    add_files(parser, "data directory or backup file to check")
+    add_json(parser)
+
 
 def run_status(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         health, stats = db.health(), db.stats()
         _, holder = directory_owner(engine_of(db)) if options.connect is None else (None, "")
     facts = {
@@ -39,7 +65,7 @@ def run_status(options: argparse.Namespace) -> int:
     }
     lines = [f"in use: {holder}"] if holder else []
     lines += ["ok" if health.ok else "problems found"]
-    lines += [f"  {check}: {text}" for check, text in health.checks.items()]
+    lines += [f"  {check}: {text}" for check, text in without_aliases(health.checks).items()]
     lines += [
         f"  collections: {stats.collections:,}",
         f"  documents: {stats.documents:,}",
@@ -50,12 +76,13 @@ def run_status(options: argparse.Namespace) -> int:
 
 
 def run_stats(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         counters = asdict(db.stats())
     counters.update(counters.pop("extra"))
     if options.json:
         print(json.dumps(counters, default=str))
         return 0
+    counters = without_aliases(counters)
     width = max(map(len, counters))
     for name, value in counters.items():
         formatted = f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"

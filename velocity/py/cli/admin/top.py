@@ -1,4 +1,4 @@
-"""top: what a database does now, on one screen."""
+"""The top command: a live view of a database's activity."""
 
 from __future__ import annotations
 
@@ -18,60 +18,75 @@ from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.embedded.call_stats import quantile
+from velocity.py.runtime.aliases import ALIASES
 
 CLEAR = "\x1b[H\x1b[J"
-AROUND = 9  # lines that are no collections, calls or slow queries
-SLOW = 5  # queries that are shown
+FIXED_LINES = 9  # screen lines other than the rows for collections, calls and slow queries
+SLOW_QUERIES_SHOWN = 5
 
 
 def add_commands(commands: Any) -> None:
-    parser = add_command(commands, "top", run_top, "show what a database does now, until Ctrl-C")
+    parser = add_command(
+        commands,
+        "top",
+        run_top,
+        "show live throughput, latency and resource usage",
+        ["top -d shop --interval 0.5 --count 3", "top --connect 127.0.0.1:7001"],
+        "Outputs one JSON line per refresh if standard output is not a terminal.",
+    )
     add_database(parser)
     parser.add_argument(
-        "--every", type=float, default=1.0, metavar="SECONDS", help="between two looks (default: 1)"
+        "--interval",
+        type=float,
+        default=1.0,
+        metavar="SECONDS",
+        help="refresh interval in seconds (default: 1)",
     )
-    parser.add_argument("--count", type=int, metavar="N", help="end after so many looks")
-    add_json(parser, "print a JSON line for each look on a terminal, too")
+    parser.add_argument(ALIASES["--interval"], dest="interval", type=float, help=argparse.SUPPRESS)
+    parser.add_argument(
+        "--count", type=int, metavar="N", help="exit after N refreshes (default: run until Ctrl-C)"
+    )
+    add_json(parser, "output one JSON line per refresh, even on a terminal")
 
 
 def run_top(options: argparse.Namespace) -> int:
-    with _opened(options) as db, suppress(KeyboardInterrupt):
+    with _open(options) as db, suppress(KeyboardInterrupt):
         if isinstance(db._backend, StorageBackend):  # its change counts are timestamps
             raise unsupported("top")
-        before = _look(db)
-        looks = 0
-        while options.count is None or looks < options.count:
-            time.sleep(max(0.0, options.every))
-            now = _look(db)
+        before = _sample(db)
+        refreshes = 0
+        while options.count is None or refreshes < options.count:
+            time.sleep(max(0.0, options.interval))
+            now = _sample(db)
             rates = _rates(before, now)
             if on_terminal() and not options.json:
                 _draw(now, rates)
             else:
                 print(dump_json({**now, "rates": rates}), flush=True)
             before = now
-            looks += 1
+            refreshes += 1
     return 0
 
 
-def _opened(options: argparse.Namespace) -> VelocityDB:
-    """Through its owner if that serves others, as its counters say more than those of a reader."""
-    through = through_owner(data_dir(options)) if options.connect is None else None
-    return through or open_database(options, reads=True)
+def _open(options: argparse.Namespace) -> VelocityDB:
+    """Prefer a connection to the owner, whose counters cover more than a read-only process's."""
+    owner = through_owner(data_dir(options)) if options.connect is None else None
+    return owner or open_database(options, read_only=True)
 
 
-def _look(db: VelocityDB) -> dict[str, Any]:
+def _sample(db: VelocityDB) -> dict[str, Any]:
     stats = db.stats()
     collections = {}
     try:
         names = db.list_collections()
-    except UnavailableError:  # of a cluster without a majority; the rest says more
+    except UnavailableError:  # a cluster without a majority still reports the other values
         names = []
     for name in names:
         try:
             collection = db.collection(name)
             collections[name] = {"documents": len(collection), "changes": collection.change_count}
         except (NotFoundError, UnavailableError):
-            continue  # it was dropped just now, or the majority is gone
+            continue  # just dropped, or the cluster has lost its majority
     return {
         "time": time.time(),
         "ok": db.health().ok,
@@ -89,7 +104,7 @@ def _look(db: VelocityDB) -> dict[str, Any]:
 
 
 def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
-    """Reads a second, and changes a second of each collection."""
+    """Compute the rates and latencies between two samples."""
     seconds = max(now["time"] - before["time"], 1e-3)
     changed = {
         name: each["changes"] - before["collections"].get(name, {"changes": 0})["changes"]
@@ -99,10 +114,10 @@ def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
     reads = round((now["reads"] - before["reads"]) / seconds, 1)
     calls = {}
     for name, call in now["calls"].items():
-        once = before["calls"][name]
-        times = [max(0, a - b) for a, b in zip(call["times"], once["times"])]
+        earlier = before["calls"][name]
+        times = [max(0, a - b) for a, b in zip(call["times"], earlier["times"])]
         calls[name] = {
-            "per_second": round((call["count"] - once["count"]) / seconds, 1),
+            "per_second": round((call["count"] - earlier["count"]) / seconds, 1),
             "p50": quantile(times, 0.5),
             "p99": quantile(times, 0.99),
         }
@@ -110,19 +125,19 @@ def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
 
 
 def print_calls(now: dict[str, Any], rates: dict[str, Any]) -> None:
-    """The calls of the last moment, and the slowest of the last queries."""
+    """Print the calls of the last interval, and the slowest recent queries."""
     rows = [
         [name, f"{call['per_second']:,.0f}", _duration(call["p50"]), _duration(call["p99"])]
         for name, call in rates["calls"].items()
         if call["per_second"]
     ]
     if rows:
-        print_table(["call", "calls/s", "half within", "99 % within"], rows)
+        print_table(["call", "calls/s", "p50", "p99"], rows)
         print()
-    slow = now["slow_queries"][:SLOW]
+    slow = now["slow_queries"][:SLOW_QUERIES_SHOWN]
     if slow:
         shown = [[_duration(q["seconds"]), q["collection"], q["call"], q["query"]] for q in slow]
-        print_table(["slow", "collection", "call", "query"], shown)
+        print_table(["duration", "collection", "call", "slow query"], shown)
         print()
 
 
@@ -137,9 +152,9 @@ def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
     changes = rates["changes"]
     hits = f"{100 * now['hits'] / now['reads']:.1f} %" if now["reads"] else "-"
     print(CLEAR, end="")
-    state = "all is well" if now["ok"] else "problems: velocity status says which"
+    state = "healthy" if now["ok"] else "unhealthy: run velocity status for details"
     print(f"{time.strftime('%H:%M:%S')}  {state}\n")
-    names = ["changes/s", "reads/s", "from memory", "documents", "memory", "disk", "garbage"]
+    names = ["changes/s", "reads/s", "cache hits", "documents", "memory", "disk", "garbage"]
     row = [
         f"{sum(changes.values()):,.0f}",
         f"{rates['reads']:,.0f}",
@@ -150,13 +165,13 @@ def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
         f"{100 * now['garbage']:.0f} %",
     ]
     if now["lag"] >= 0.01:
-        names, row = [*names, "behind"], [*row, f"{now['lag']:.2f} s"]
+        names, row = [*names, "lag"], [*row, f"{now['lag']:.2f} s"]
     print_table(names, [row])
     print()
     print_calls(now, rates)
     busiest = sorted(changes, key=lambda name: (-changes[name], name))
-    taken = AROUND + len(rates["calls"]) + len(now["slow_queries"][:SLOW])
-    shown = busiest[: max(1, shutil.get_terminal_size().lines - taken)]
+    used = FIXED_LINES + len(rates["calls"]) + len(now["slow_queries"][:SLOW_QUERIES_SHOWN])
+    shown = busiest[: max(1, shutil.get_terminal_size().lines - used)]
     if shown:
         collections = now["collections"]
         rows = [[n, f"{changes[n]:,.0f}", f"{collections[n]['documents']:,}"] for n in shown]

@@ -1,21 +1,67 @@
-"""The parser of a command's arguments: argparse, with options wherever one types them."""
+"""The argument parser: argparse with options in any position and short errors with suggestions."""
 
 from __future__ import annotations
 
 import argparse
-from collections.abc import Sequence
+import re
+import sys
+from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
+
+from velocity._core.suggestions import did_you_mean
 
 EXIT_INPUT = 2
 
+_NEGATIVE_NUMBER = re.compile(r"-\.?\d")
+
 
 class Parser(argparse.ArgumentParser):
-    """Reports bad input in one line.
+    """An ArgumentParser that reports invalid input in one line.
 
-    For argparse an argument that may be left out is left out when an option stands before it, and a
-    value that begins with - is an option. So it gets the options first, each in one word with its
-    value.
+    argparse treats an optional positional argument as absent if an option precedes it, and treats
+    a value that starts with "-" as an option. This class therefore moves the options to the front
+    and joins each with its value. It also rejects unknown options and commands itself, because
+    argparse's handling of them differs between Python versions.
+
+    Attributes:
+        summary: One line that describes the command in lists.
+        examples: Complete command lines, shown in the help.
+        commands: The subcommands by name, including aliases.
     """
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(formatter_class=argparse.RawDescriptionHelpFormatter, **settings)
+        self.summary = ""
+        self.examples: Sequence[str] = ()
+        self.commands: dict[str, Parser] = {}
+        self._command_noun = ""
+        self.register("type", int, _integer)
+        self.register("type", float, _number)
+
+    def add_commands(self, noun: str, **settings: Any) -> Any:
+        """Require a subcommand, stored in the attribute `noun`. Return as add_subparsers does."""
+        action = self.add_subparsers(
+            prog=self.prog, metavar=noun.upper(), dest=noun, required=True, **settings
+        )
+        self.commands, self._command_noun = action.choices, noun
+        return action
+
+    @property
+    def visible_commands(self) -> dict[str, Parser]:
+        """The subcommands without their aliases."""
+        commands = self.commands.items()
+        return {name: each for name, each in commands if each.prog == f"{self.prog} {name}"}
+
+    @property
+    def arguments(self) -> list[argparse.Action]:
+        """All options and positional arguments. argparse has no public way to list them."""
+        return self._actions
+
+    @property
+    def visible_options(self) -> dict[str, argparse.Action]:
+        """The options that the help shows, by each of their names."""
+        options = self._options().items()
+        return {name: action for name, action in options if action.help != argparse.SUPPRESS}
 
     def error(self, message: str) -> NoReturn:
         self.exit(EXIT_INPUT, f"{self.prog}: {message} (see {self.prog} --help)\n")
@@ -23,30 +69,88 @@ class Parser(argparse.ArgumentParser):
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[argparse.Namespace, list[str]]:
-        if args is not None and self._subparsers is None:
-            args = self._sorted(args)
-        return super().parse_known_args(args, namespace)
+        words = sys.argv[1:] if args is None else args
+        return super().parse_known_args(self._options_first(words), namespace)
 
-    def _sorted(self, words: Sequence[str]) -> list[str]:
-        options, others, at = [], [], 0
+    def _options_first(self, words: Sequence[str]) -> list[str]:
+        """Reorder the words up to "--" or a subcommand, and check the names among them."""
+        options, positionals, at = [], [], 0
         while at < len(words) and words[at] != "--":
-            word, at = words[at], at + 1
+            word = words[at]
             if not self._is_option(word):
-                others.append(word)
+                if self.commands:
+                    self._check_command(word)
+                    break
+                positionals.append(word)
+                at += 1
                 continue
-            action = self._named(word)
-            takes = action is not None and action.nargs is None and at < len(words)
-            if takes and words[at] != "--" and self._named(words[at]) is None:
+            at += 1
+            action = self._option(word)
+            takes_value = action is not None and action.nargs is None and at < len(words)
+            if takes_value and words[at] != "--" and self._option(words[at]) is None:
                 word, at = f"{word}={words[at]}", at + 1
             options.append(word)
-        return [*options, *others, *words[at:]]
+        return [*options, *positionals, *words[at:]]
+
+    def _check_command(self, word: str) -> None:
+        if word not in self.commands:
+            suggestion = did_you_mean(word, self.visible_commands)
+            self.error(f"unknown {self._command_noun} {word!r:.80}{suggestion}")
 
     def _is_option(self, word: str) -> bool:
-        number = self._negative_number_matcher.match(word)
-        return word[:1] == "-" and word != "-" and " " not in word and not number
+        """Return whether a word is an option. Exit if that option is unknown or ambiguous."""
+        name = word.partition("=")[0] if word.startswith("--") else word[:2]
+        matches = self._matches(name)
+        if len(matches) > 1:
+            shown = [each for each in matches if each in self.visible_options] or matches
+            self.error(f"ambiguous option {name!r}. Did you mean {' or '.join(map(repr, shown))}?")
+        if matches:
+            return True
+        if word[:1] != "-" or word == "-" or " " in word or _NEGATIVE_NUMBER.match(word):
+            return False
+        name = word.partition("=")[0]
+        names = [each for each in self.visible_options if each.startswith("--")]
+        hint = did_you_mean(name, names)
+        if not hint and not word.startswith("--"):
+            hint = ". Put -- before an argument that starts with '-'"
+        self.error(f"unknown option {name!r:.80}{hint}")
 
-    def _named(self, word: str) -> argparse.Action | None:
-        """The option of this name, or of the only one that begins so."""
-        known = self._option_string_actions
-        names = [name for name in known if word[:2] == "--" and name.startswith(word)]
-        return known.get(word) or (known[names[0]] if len(names) == 1 else None)
+    def _options(self) -> dict[str, argparse.Action]:
+        return {name: action for action in self.arguments for name in action.option_strings}
+
+    def _matches(self, name: str) -> list[str]:
+        """Return the option with this name, or else the long options that it abbreviates."""
+        options = self._options()
+        if name in options:
+            return [name]
+        return [each for each in options if name.startswith("--") and each.startswith(name)]
+
+    def _option(self, name: str) -> argparse.Action | None:
+        matches = self._matches(name)
+        return self._options()[matches[0]] if len(matches) == 1 else None
+
+
+def one_of(choices: Collection[str]) -> dict[str, Any]:
+    """Return the keyword arguments of add_argument for a value that must be one of `choices`."""
+
+    def checked(text: str) -> str:
+        if text in choices:
+            return text
+        hint = did_you_mean(text, choices) or f". Expected one of {', '.join(map(repr, choices))}"
+        raise argparse.ArgumentTypeError(f"invalid choice {text!r:.80}{hint}")
+
+    return {"type": checked, "choices": choices}
+
+
+def _integer(text: str) -> int:
+    try:
+        return int(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"must be an integer, got {text!r:.80}") from None
+
+
+def _number(text: str) -> float:
+    try:
+        return float(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"must be a number, got {text!r:.80}") from None

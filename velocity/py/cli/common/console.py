@@ -36,10 +36,10 @@ def say(text: str) -> None:
 class Progress:
     """A progress bar on stderr, if that is a terminal. It is erased if the command fails."""
 
-    def __init__(self, what: str, total: int | None = None) -> None:
-        tqdm.monitor_interval = 0  # no thread of its own
+    def __init__(self, label: str, total: int | None = None) -> None:
+        tqdm.monitor_interval = 0  # do not start a monitor thread
         self._bar = tqdm(
-            desc=what,
+            desc=label,
             total=total,
             unit="",
             leave=False,

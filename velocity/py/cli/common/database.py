@@ -6,6 +6,7 @@ import argparse
 import os
 
 from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
@@ -33,26 +34,26 @@ def check_exists(path: str, file: str = MANIFEST) -> None:
     try:
         os.stat(os.path.join(path, file) if file else path)
     except (FileNotFoundError, NotADirectoryError):
-        raise InputError(f"{path}: there is no database") from None
+        raise InputError(f"{path}: database not found") from None
     except OSError as error:
         raise InputError(f"{path}: {error.strerror}") from None
 
 
 def open_database(
-    options: argparse.Namespace, make: bool = False, reads: bool = False
+    options: argparse.Namespace, create: bool = False, read_only: bool = False
 ) -> VelocityDB:
-    """Open the data directory, use it through an owner that shares it, or follow --connect.
+    """Open the data directory, or connect to its owner or to the address in --connect.
 
-    With `make`, create the database if it does not exist. With `reads`, open it read-only, so that
-    another user's directory gets no files that belong to this user.
+    With `create`, create the database if it does not exist. With `read_only`, write no files, so
+    that another user's directory gets none that belong to this user.
     """
     if options.connect is not None:
         return connect_to(options)
     path = data_dir(options)
-    if not make:
+    if not create:
         check_exists(path)
     try:
-        return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=reads))
+        return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=read_only))
     except DatabaseLockedError:
         db = through_owner(path)
         if db is None:
@@ -74,16 +75,18 @@ def through_owner(path: str) -> VelocityDB | None:
 
 def connect_to(options: argparse.Namespace) -> VelocityDB:
     if options.connect is None:
-        raise InputError("no address given: use --connect HOST:PORT")
+        raise InputError("no address given. Use --connect HOST:PORT")
     if options.data_dir is not None:
-        raise InputError("--connect and --data-dir name two databases: give one")
+        raise InputError("--connect and --data-dir cannot be used together")
     return connect(options.connect, tls=tls_of(options))
 
 
 def collection_of(db: VelocityDB, name: str) -> Collection:
-    """Return the collection. Raises NotFoundError, which lists the collections that exist."""
+    """Return the collection. Raises NotFoundError, with a similar name or the existing names."""
     if name not in db:
         names = db.list_collections()
-        available = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
-        raise NotFoundError(f"there is no collection {name!r}; there is {available or 'none'}")
+        listed = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
+        existing = f". Existing collections: {listed}" if names else ". The database is empty"
+        hint = did_you_mean(name, names) or existing
+        raise NotFoundError(f"collection {name!r} does not exist{hint}")
     return db.collection(name)

@@ -54,7 +54,7 @@ def parse_time(text: str) -> datetime:
     """
     parts = _TIME.fullmatch(text)
     if parts is None:
-        raise ValueError("no time with an offset from UTC")
+        raise ValueError("expected an ISO 8601 datetime with a UTC offset")
     *day, second, fraction, sign, hours, minutes, seconds, offset_fraction = parts.groups()
     zone = timezone.utc
     if sign:
@@ -103,7 +103,7 @@ def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
     try:
         return wrappers[wrapper](inner)
     except (TypeError, ValueError, AttributeError, LookupError, ArithmeticError, binascii.Error):
-        raise InputError(f"{wrapper}: {inner!r} cannot be read") from None
+        raise InputError(f"invalid {wrapper} value {inner!r:.80}") from None
 
 
 def _wrapper(value: Mapping[str, Any], wrappers: Container[str]) -> str | None:
@@ -119,7 +119,7 @@ def _unique_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(fields) != len(pairs):
         names = [name for name, _ in pairs]
         duplicate = next(name for name in names if names.count(name) > 1)
-        raise InputError(f"the field {duplicate!r} is there twice")
+        raise InputError(f"duplicate field {duplicate!r}")
     return fields
 
 
@@ -154,13 +154,14 @@ def load_json(text: str) -> Any:
     try:
         return from_plain(DECODER.decode(text))
     except ValueError as error:
-        raise InputError(f"not JSON: {error}; wanted is such as '{{\"n\": 1}}'") from None
+        raise InputError(f"invalid JSON: {error}. Example: '{{\"n\": 1}}'") from None
     except RecursionError:
-        raise InputError("not JSON: nested too deeply") from None
+        raise InputError("invalid JSON: nested too deeply") from None
 
 
-def load_fields(text: str) -> dict[str, Any]:
+def load_fields(text: str, subject: str = "the value") -> dict[str, Any]:
+    """Parse a JSON object. Raises InputError, which refers to the text as `subject`."""
     fields = load_json(text)
     if not isinstance(fields, dict):
-        raise InputError(f"a document is a JSON object, not {type(fields).__name__}")
+        raise InputError(f"{subject} must be a JSON object, got {type(fields).__name__}")
     return fields

@@ -1,44 +1,94 @@
-"""Command-line options that several commands have."""
+"""Registers commands, and the options that several commands share."""
 
 from __future__ import annotations
 
 import argparse
+import textwrap
+from collections.abc import Sequence
 from typing import Any
 
+from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.config.tls import TLSConfig
 from velocity.py.records.enums import StorageMode
+from velocity.py.runtime.aliases import spellings
 
 DEFAULT_MODE = StorageMode.PERSISTENT.value
+_DURABLE_MODES = [mode.value for mode in StorageMode if mode.durable]
+DATA_DIR_HELP = "data directory (default: $VELOCITY_DATA_DIR)"
+HELP_WIDTH = 78
 
 
-def add_command(commands: Any, name: str, run: Any, help: str) -> argparse.ArgumentParser:
-    parser: argparse.ArgumentParser = commands.add_parser(name, help=help, description=help)
+def add_command(
+    commands: Any, name: str, run: Any, summary: str, examples: Sequence[str], details: str = ""
+) -> Parser:
+    """Register a command and its alias.
+
+    Args:
+        commands: The result of Parser.add_commands.
+        name: The command's name.
+        run: A function that takes the parsed options and returns the exit code.
+        summary: A verb phrase for the list of commands.
+        examples: Command lines without the leading "velocity".
+        details: Sentences that follow the summary in the command's own help.
+    """
+    lines = [f"velocity {example}" for example in examples]
+    description = f"{summary[0].upper()}{summary[1:]}. {details}"
+    parser: Parser = commands.add_parser(
+        name,
+        aliases=spellings(name)[1:],
+        help=summary,
+        description=textwrap.fill(description, HELP_WIDTH, break_on_hyphens=False),
+        epilog="\n  ".join(["examples:", *lines]),
+    )
+    parser.summary, parser.examples = summary, lines
     parser.set_defaults(run=run, on_database=False)
     return parser
 
 
-def add_json(parser: argparse.ArgumentParser, help: str = "print one JSON object") -> None:
+def add_json(parser: Parser, help: str = "output the result as one JSON object") -> None:
     parser.add_argument("--json", action="store_true", help=help)
 
 
-def add_database(parser: argparse.ArgumentParser) -> None:
+def add_collection(parser: Parser) -> None:
+    parser.add_argument("collection", help="collection name")
+
+
+def add_data_dir(parser: Parser, help: str = DATA_DIR_HELP) -> None:
     parser.set_defaults(on_database=True)
-    parser.add_argument(
-        "-d",
-        "--data-dir",
-        metavar="DIR",
-        default=argparse.SUPPRESS,  # it may also precede the command
-        help="the data directory (default: $VELOCITY_DATA_DIR)",
-    )
+    # Without a default, so that a -d before the command is not overwritten.
+    parser.add_argument("-d", "--data-dir", metavar="DIR", default=argparse.SUPPRESS, help=help)
+
+
+def add_database(parser: Parser) -> None:
+    """Add the options that select a data directory or a server."""
+    add_data_dir(parser)
     add_mode(parser, "--storage-mode")
-    add_served(parser.add_argument_group("a served database, in place of a directory"))
+    add_connection(parser, "server to use instead of a data directory: HOST:PORT, unix:PATH or URL")
 
 
-def add_served(parser: Any) -> None:
-    parser.add_argument("--connect", metavar="ADDRESS", help="HOST:PORT, unix:PATH or a URL")
-    add_tls(parser, "who signs", "our certificate", "its key")
+def add_files(parser: Parser, help: str) -> None:
+    """Add -d to a command that works on files directly.
+
+    The other options of add_database are accepted but hidden: they cause an error or a warning.
+    """
+    add_data_dir(parser, f"{help} (default: $VELOCITY_DATA_DIR)")
+    parser.add_argument("--storage-mode", help=argparse.SUPPRESS, **one_of(_DURABLE_MODES))
+    for name in ("--connect", "--tls-ca", "--tls-cert", "--tls-key"):
+        parser.add_argument(name, help=argparse.SUPPRESS)
+
+
+def add_connection(parser: Parser, help: str) -> None:
+    """Add --connect, with the given help, and a client's TLS options."""
+    group = parser.add_argument_group("connection")
+    group.add_argument("--connect", metavar="ADDRESS", help=help)
+    add_tls(
+        group,
+        "CA certificate used to verify the server",
+        "client certificate",
+        "private key of the client certificate",
+    )
 
 
 def add_tls(parser: Any, ca: str, cert: str, key: str) -> None:
@@ -50,25 +100,33 @@ def add_tls(parser: Any, ca: str, cert: str, key: str) -> None:
 def tls_of(options: argparse.Namespace) -> TLSConfig | None:
     files = [options.tls_ca, options.tls_cert, options.tls_key]
     if any(files) and not all(files):
-        raise InputError("--tls-ca, --tls-cert and --tls-key belong together: give all three")
+        raise InputError("--tls-ca, --tls-cert and --tls-key must be used together")
     return TLSConfig(*files) if all(files) else None
 
 
-def add_mode(parser: argparse.ArgumentParser, option: str) -> None:
-    modes = [mode.value for mode in StorageMode if mode.durable]
+def add_mode(parser: Parser, option: str) -> None:
     parser.add_argument(
         option,
         dest="storage_mode",
         metavar="MODE",
-        choices=modes,
-        help=f"{', '.join(modes)} (default: {DEFAULT_MODE})",
+        help=f"storage mode: {', '.join(_DURABLE_MODES)} (default: {DEFAULT_MODE})",
+        **one_of(_DURABLE_MODES),
     )
 
 
 def data_dir(options: argparse.Namespace) -> str:
+    """Return the data directory for an operation that needs its files. Rejects --connect."""
     if getattr(options, "connect", None) is not None:
-        raise InputError("works on files: run it where they are, with --data-dir")
+        raise InputError(
+            "this operation works on files and does not support --connect. "
+            "Run it on the machine that has them, with --data-dir"
+        )
     return str(Settings(options).data_dir())
+
+
+def check_minimum(option: str, value: int, minimum: int) -> None:
+    if value < minimum:
+        raise InputError(f"{option} must be at least {minimum}, got {value}")
 
 
 def warn_of_unused_flags(options: argparse.Namespace) -> None:

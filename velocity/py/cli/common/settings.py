@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import fields
@@ -15,6 +16,7 @@ from velocity.py.records.enums import StorageMode
 
 DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"
 
+_NAMES = [field.name for field in fields(Config)]
 _ENVIRONMENT, _FILE, _FLAG = range(3)  # in order of precedence
 _TABLES = ("cluster", "cluster.tls")  # combined key by key, under names such as cluster.listen
 
@@ -73,7 +75,7 @@ class Settings:
         """Return the data directory. Raises ConfigError if none was given."""
         path = self.get("data_dir")
         if path is None or path == "":
-            raise ConfigError(f"no data directory given: use --data-dir or set {DATA_DIR_VARIABLE}")
+            raise ConfigError(f"no data directory given. Use --data-dir or set {DATA_DIR_VARIABLE}")
         if self._given["data_dir"].precedence == _FILE:
             return path
         return os.path.expanduser(path)  # shells do not expand --data-dir=~/data
@@ -81,16 +83,22 @@ class Settings:
     def config(self, **defaults: Any) -> Config:
         """Build the Config. Raises ConfigError, which names the file if the setting is from it."""
         settings = {**defaults, **_nested({name: self.get(name) for name in self._given})}
+        if unknown := {name: settings[name] for name in settings if name not in _NAMES}:
+            self._build(unknown)  # raises, so a misspelt data_dir is not reported as missing
         if settings["storage_mode"] == StorageMode.MEMORY_ONLY:
             settings["data_dir"] = self._data_dir_in_memory()
         elif "data_dir" not in defaults:
             settings["data_dir"] = self.data_dir()
+        return self._build(settings)
+
+    def _build(self, settings: Mapping[str, Any]) -> Config:
+        """Call Config.from_dict. An error that mentions a setting of the file names the file."""
         try:
             return Config.from_dict(settings)
         except ConfigError as error:
-            setting = str(error).partition(":")[0]
+            words = set(re.findall(r"[\w-]+", str(error)))
             for name, given in self._given.items():
-                if given.precedence == _FILE and name.partition(".")[0] == setting:
+                if given.precedence == _FILE and words.intersection(name.split(".")):
                     raise ConfigError(f"{given.source}: {error}") from None
             raise
 
@@ -113,7 +121,7 @@ class Settings:
 
 def warn_of_unread_variables(options: argparse.Namespace) -> None:
     """Warn of environment variables that are named after a setting but do not set it."""
-    for name in (field.name for field in fields(Config)):
+    for name in _NAMES:
         variable = f"VELOCITY_{name.upper()}"
         if variable != DATA_DIR_VARIABLE and os.environ.get(variable):
             warn(options, f"{variable} has no effect: only {DATA_DIR_VARIABLE} is read")

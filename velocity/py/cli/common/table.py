@@ -1,4 +1,4 @@
-"""Tables on a terminal. Elsewhere commands print lines, for other programs."""
+"""Formats tables for terminals. Output to a pipe or file uses plain lines instead."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import sys
 import unicodedata
 from collections.abc import Sequence
 
-CELL_MAX = 60  # columns of the terminal
-NARROWEST = 6  # a cell that is cut to less says nothing
+CELL_MAX = 60  # in terminal columns
+CELL_MIN = 6  # narrower cells are unreadable
 GAP = "  "
 
 
@@ -17,15 +17,14 @@ def on_terminal() -> bool:
 
 
 def one_line(text: str) -> str:
-    """The text without characters that would move the cursor, colour what follows or turn the
-    direction of writing: they are shown as Python writes them."""
+    """Escape unprintable characters, which could move the cursor or change colour or direction."""
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 
 def width_of(text: str) -> int:
-    """Columns that a text takes on a terminal."""
+    """Return the number of terminal columns that a string occupies."""
     if text.isascii():
         return len(text)
     return sum(
@@ -35,7 +34,7 @@ def width_of(text: str) -> int:
 
 
 def _fitted(text: str, width: int) -> str:
-    """Cut or filled up to the width."""
+    """Truncate or pad a string to the width."""
     if width_of(text) > width:
         while width_of(text) > width - 1:
             text = text[:-1]
@@ -44,15 +43,15 @@ def _fitted(text: str, width: int) -> str:
 
 
 def _widths(names: Sequence[str], rows: Sequence[Sequence[str]], capacity: int) -> list[int]:
-    """A width for each column that fits; the widest give way first."""
+    """Return the widths of the columns that fit. The widest columns shrink first."""
     widths = [
         min(CELL_MAX, max(width_of(row[at]) for row in (names, *rows))) for at in range(len(names))
     ]
-    while len(widths) > 1 and sum(min(w, NARROWEST) + len(GAP) for w in widths) > capacity + len(
+    while len(widths) > 1 and sum(min(w, CELL_MIN) + len(GAP) for w in widths) > capacity + len(
         GAP
     ):
         widths.pop()
-    while sum(widths) + len(GAP) * (len(widths) - 1) > capacity and max(widths) > NARROWEST:
+    while sum(widths) + len(GAP) * (len(widths) - 1) > capacity and max(widths) > CELL_MIN:
         widths[widths.index(max(widths))] -= 1
     return widths
 
@@ -65,4 +64,4 @@ def print_table(names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     for row in (names, ["─" * width for width in widths], *rows):
         print(GAP.join(map(_fitted, row, widths)).rstrip())
     if hidden := names[len(widths) :]:
-        print(f"no room for {', '.join(hidden)}: use --fields, or --json")
+        print(f"columns not shown: {', '.join(hidden)}. Widen the terminal or use --json")

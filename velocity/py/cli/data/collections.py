@@ -1,4 +1,4 @@
-"""collections, drop: what a database holds."""
+"""The commands collections and drop."""
 
 from __future__ import annotations
 
@@ -10,31 +10,39 @@ from velocity.py.api.collection import Collection
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json
-from velocity.py.cli.common.options import add_command, add_database, add_json
+from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
 
 
 def add_commands(commands: Any) -> None:
-    names = add_command(commands, "collections", run_collections, "list the collections")
-    add_database(names)
-    add_json(names, "print a JSON line for each, with schema and indexes")
+    parser = add_command(
+        commands, "collections", run_collections, "list the collections", ["collections -d shop"]
+    )
+    add_database(parser)
+    add_json(parser, "output one JSON line per collection, with its schema and indexes")
 
-    drop = add_command(commands, "drop", run_drop, "drop a collection with all its documents")
-    add_database(drop)
-    drop.add_argument("collection")
-    drop.add_argument("--yes", action="store_true", help="do not ask")
+    parser = add_command(
+        commands,
+        "drop",
+        run_drop,
+        "drop a collection and all its documents",
+        ["drop -d shop users --yes"],
+    )
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
 
 def run_collections(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
-        about = [described(db.collection(name)) for name in db.list_collections()]
+    with open_database(options, read_only=True) as db:
+        descriptions = [described(db.collection(name)) for name in db.list_collections()]
     if options.json:
-        for each in about:
+        for each in descriptions:
             print(dump_json(each))
     elif not on_terminal():
-        for each in about:
+        for each in descriptions:
             print(each["name"])
-    elif about:
+    elif descriptions:
         rows = [
             [
                 each["name"],
@@ -42,16 +50,16 @@ def run_collections(options: argparse.Namespace) -> int:
                 each["consistency"],
                 ", ".join(index["name"] for index in each["indexes"]),
             ]
-            for each in about
+            for each in descriptions
         ]
         print_table(["collection", "documents", "consistency", "indexes"], rows)
     else:
-        print("no collection yet")
+        print("no collections")
     return 0
 
 
 def described(collection: Collection) -> dict[str, Any]:
-    """What a person asks of a collection."""
+    """Return a collection's name, size, consistency level, indexes and schema."""
     schema = collection.schema
     return {
         "name": collection.name,
@@ -69,15 +77,15 @@ def run_drop(options: argparse.Namespace) -> int:
     with open_database(options) as db:
         documents = len(collection_of(db, options.collection))
         if not options.yes:
-            _ask(f"drop {options.collection!r} with {documents:,} documents?")
+            _confirm(f"drop {options.collection!r} with {documents:,} documents?")
         db.drop_collection(options.collection)
     return 0
 
 
-def _ask(question: str) -> None:
+def _confirm(question: str) -> None:
     """Raise InputError unless the answer is yes."""
     if sys.stdin is None or not sys.stdin.isatty():
-        raise InputError(f"{question} Say so with --yes")
+        raise InputError(f"{question} Pass --yes to confirm")
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise InputError("nothing was dropped")
+        raise InputError("cancelled: nothing was dropped")

@@ -1,4 +1,4 @@
-"""get, put, delete, scan: single documents."""
+"""The commands get, put, delete and scan."""
 
 from __future__ import annotations
 
@@ -7,83 +7,119 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
+from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import standard_input
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields, print_result
-from velocity.py.cli.common.options import add_command, add_database, add_json
+from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.formats.json_values import decoded
 
 
 def add_commands(commands: Any) -> None:
-    get = add_command(commands, "get", run_get, "print a document's fields as JSON")
-    add_database(get)
-    get.add_argument("collection")
-    get.add_argument("id")
-    get.add_argument("--meta", action="store_true", help="id, version and times as well")
+    parser = add_command(
+        commands, "get", run_get, "print a document as JSON", ["get -d shop users ada --meta"]
+    )
+    _add_document(parser)
+    parser.add_argument(
+        "--meta", action="store_true", help="include the id, version and timestamps"
+    )
+    add_json(parser, "output the document on one line")
 
-    put = add_command(commands, "put", run_put, "store a document, and make its collection")
-    add_database(put)
-    put.add_argument("collection")
-    put.add_argument("id")
-    put.add_argument("fields", help="a JSON object, or - for standard input")
-    put.add_argument("--ttl", type=float, metavar="SECONDS", help="expires after so long")
+    parser = add_command(
+        commands,
+        "put",
+        run_put,
+        "insert or replace a document",
+        [
+            """put -d shop users ada '{"name": "Ada", "age": 36}'""",
+            """put -d shop sessions s1 '{"user": "ada"}' --ttl 3600""",
+        ],
+        "Creates the database and the collection if necessary, and prints the new version.",
+    )
+    _add_document(parser)
+    parser.add_argument("fields", help="the document as a JSON object, or - for standard input")
+    parser.add_argument(
+        "--ttl",
+        type=float,
+        metavar="SECONDS",
+        help="time until the document expires (default: no expiry)",
+    )
+    add_json(parser)
 
-    delete = add_command(commands, "delete", run_delete, "delete a document")
-    add_database(delete)
-    delete.add_argument("collection")
-    delete.add_argument("id")
+    parser = add_command(
+        commands, "delete", run_delete, "delete a document", ["delete -d shop users ada"]
+    )
+    _add_document(parser)
 
-    scan = add_command(commands, "scan", run_scan, "print documents in id order, a JSON line each")
-    add_database(scan)
-    scan.add_argument("collection")
-    scan.add_argument("--prefix")
-    scan.add_argument("--start", help="first id, included")
-    scan.add_argument("--end", help="last id, not included")
-    scan.add_argument("--limit", type=int)
-    scan.add_argument("--reverse", action="store_true")
-    scan.add_argument("--meta", action="store_true", help="version and times as well")
-    add_json(get, "print them in one line")
-    add_json(put)
-    add_json(scan, "as it does anyway")
+    parser = add_command(
+        commands,
+        "scan",
+        run_scan,
+        "print documents in id order",
+        ["scan -d shop users --prefix a --limit 10"],
+    )
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument("--prefix", help="print only ids that start with this prefix")
+    parser.add_argument("--start", metavar="ID", help="lower bound of the ids, inclusive")
+    parser.add_argument("--end", metavar="ID", help="upper bound of the ids, exclusive")
+    parser.add_argument(
+        "--limit", type=int, metavar="N", help="maximum number of documents (default: all)"
+    )
+    parser.add_argument("--reverse", action="store_true", help="scan in descending id order")
+    parser.add_argument("--meta", action="store_true", help="include versions and timestamps")
+    add_json(parser, "output JSON lines (the default)")
+
+
+def _add_document(parser: Parser) -> None:
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument("id", help="document id")
+
+
+def _not_found(options: argparse.Namespace) -> NotFoundError:
+    return NotFoundError(f"document {options.id!r} not found in collection {options.collection!r}")
 
 
 def run_get(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         document = collection_of(db, options.collection).get(options.id)
         if document is None:
-            raise NotFoundError(f"collection {options.collection!r} has no {options.id!r}")
+            raise _not_found(options)
         shown = described(document) if options.meta else document.fields
         print(dump_json(shown, indent=None if options.json else 2))
     return 0
 
 
 def run_put(options: argparse.Namespace) -> int:
-    fields = load_fields(_piped() if options.fields == "-" else options.fields)
-    with open_database(options, make=True) as db:
+    fields = load_fields(
+        _read_standard_input() if options.fields == "-" else options.fields, "the document"
+    )
+    with open_database(options, create=True) as db:
         collection = db.create_collection(options.collection, if_not_exists=True)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0
 
 
-def _piped() -> str:
+def _read_standard_input() -> str:
     file = standard_input()
     try:
         return decoded(file.buffer.read(), file.encoding)
     except UnicodeDecodeError as error:
-        raise InputError(f"standard input is not {error.encoding}: {error.reason}") from None
+        raise InputError(f"standard input is not valid {error.encoding}: {error.reason}") from None
 
 
 def run_delete(options: argparse.Namespace) -> int:
     with open_database(options) as db:
         if not collection_of(db, options.collection).delete(options.id):
-            raise NotFoundError(f"collection {options.collection!r} has no {options.id!r}")
+            raise _not_found(options)
     return 0
 
 
 def run_scan(options: argparse.Namespace) -> int:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         documents = collection_of(db, options.collection).scan(
             options.prefix,
             options.start,
@@ -98,7 +134,7 @@ def run_scan(options: argparse.Namespace) -> int:
 
 
 def described(document: Document) -> dict[str, Any]:
-    """A document with everything that is known of it."""
+    """Return a document's fields together with its metadata."""
     described = {
         "id": document.id,
         "version": document.version,

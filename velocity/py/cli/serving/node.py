@@ -1,4 +1,4 @@
-"""serve --node-id: a process that is one node of a cluster."""
+"""The options of serve that make the process a cluster node."""
 
 from __future__ import annotations
 
@@ -11,22 +11,26 @@ from velocity.py.config.tls import TLSConfig
 
 
 def add_node(parser: argparse.ArgumentParser) -> None:
-    node = parser.add_argument_group("as a node of a cluster")
-    node.add_argument("--node-id", metavar="NAME", help="its name, which no other node ever had")
+    node = parser.add_argument_group("cluster node")
+    node.add_argument(
+        "--node-id", metavar="NAME", help="run as a cluster node with this id; ids cannot be reused"
+    )
     node.add_argument(
         "--peer",
         metavar="NAME=ADDRESS",
         action="append",
         default=[],
-        help="another node of a cluster that begins; may be repeated",
+        help="initial cluster member other than this node (repeatable)",
     )
-    node.add_argument("--join", metavar="ADDRESS", help="any member of a cluster that is there")
+    node.add_argument(
+        "--join", metavar="ADDRESS", help="join an existing cluster through this member"
+    )
     node.add_argument(
         "--metadata",
         metavar="KEY=VALUE",
         action="append",
         default=[],
-        help="what the others shall know of it; may be repeated",
+        help="label of this node, visible to all members (repeatable)",
     )
 
 
@@ -36,11 +40,11 @@ def apply_node_flags(
     """Apply the flags to the cluster settings, if --node-id or the config file makes a node."""
     if options.node_id is None and not settings.has_table("cluster"):
         if options.peer or options.join or options.metadata:
-            raise InputError("--peer, --join and --metadata are for nodes: give --node-id, too")
+            raise InputError("--peer, --join and --metadata require --node-id")
         return
     listen = options.listen or [settings.get("cluster.listen")]
     if len(listen) != 1 or listen[0] is None:
-        raise InputError("a node has one address: give --listen HOST:PORT once")
+        raise InputError("a node requires exactly one address. Pass --listen HOST:PORT once")
     for name, value, flag in (
         ("node_id", options.node_id, "--node-id"),
         ("listen", options.listen and listen[0], "--listen"),
@@ -56,11 +60,11 @@ def apply_node_flags(
 
 
 def _pairs(option: str, given: Sequence[str]) -> dict[str, str]:
-    """Of an option that is repeated."""
+    """Parse the NAME=VALUE arguments of a repeatable option."""
     pairs: dict[str, str] = {}
     for each in given:
         name, equals, value = each.partition("=")
         if not equals or not name or name in pairs:
-            raise InputError(f"{option} {each}: wants a name that is not taken, '=' and a value")
+            raise InputError(f"{option} must be NAME=VALUE with a unique name, got {each!r}")
         pairs[name] = value
     return pairs

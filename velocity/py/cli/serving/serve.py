@@ -1,23 +1,32 @@
-"""serve: lets other processes use a database."""
+"""The serve command: makes a database available to other processes."""
 
 from __future__ import annotations
 
 import argparse
 import logging
+import math
 import os
 import signal
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import say
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
-from velocity.py.cli.common.options import DEFAULT_MODE, add_command, add_json, add_tls, tls_of
+from velocity.py.cli.common.options import (
+    DEFAULT_MODE,
+    add_command,
+    add_data_dir,
+    add_json,
+    add_tls,
+    tls_of,
+)
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.cli.serving.node import add_node, apply_node_flags
 from velocity.py.config.settings import IN_MEMORY, Config
@@ -28,67 +37,80 @@ from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 
 SLOW_QUERY = 0.1  # seconds
-WAKE = 0.2  # seconds: a signal that another thread has got is handled when the main one runs
-LOOK = 30.0  # seconds between two looks at the health
+# Seconds. A signal delivered to another thread is handled only when the main thread wakes up.
+SIGNAL_POLL = 0.2
+LOOK = 30.0  # seconds between health checks
 
 
 def add_commands(commands: Any) -> None:
-    parser = add_command(commands, "serve", run_serve, "let other processes use a database")
-    parser.set_defaults(on_database=True)
-    parser.add_argument(
-        "-d",
-        "--data-dir",
-        metavar="DIR",
-        default=argparse.SUPPRESS,  # it may stand before the command, too
-        help="the data directory, created if absent "
+    parser = add_command(
+        commands,
+        "serve",
+        run_serve,
+        "run a database server or a cluster node",
+        [
+            "serve -d shop",
+            "serve -d shop --listen 127.0.0.1:7001 --http 127.0.0.1:8080",
+            "serve -d n2 --node-id n2 --listen 127.0.0.1:7002 --join 127.0.0.1:7001",
+        ],
+        "Runs until it receives SIGINT or SIGTERM.",
+    )
+    add_data_dir(
+        parser,
+        "data directory, created if absent "
         "(default: data_dir in --config, else $VELOCITY_DATA_DIR)",
     )
     parser.add_argument(
         "--listen",
         metavar="ADDRESS",
         action="append",
-        help=f"HOST:PORT or unix:PATH; may be repeated (default: unix:DIR/{SOCKET})",
+        help=f"listen on HOST:PORT or unix:PATH; repeatable (default: unix:DIR/{SOCKET})",
     )
-    parser.add_argument("--config", metavar="FILE", help="TOML settings, which flags override")
+    parser.add_argument(
+        "--config", metavar="FILE", help="read settings from a TOML file; flags override them"
+    )
     modes = [mode.value for mode in StorageMode]
     parser.add_argument(
         "--storage-mode",
         metavar="MODE",
-        choices=modes,
-        help=f"{', '.join(modes)} (default: that of the config, else {DEFAULT_MODE})",
+        help=f"storage mode: {', '.join(modes)} (default: from --config, else {DEFAULT_MODE})",
+        **one_of(modes),
     )
     parser.add_argument(
         "--slow-query",
         metavar="SECONDS",
         type=_seconds,
-        help=f"log queries that take as long (default: that of the config, else {SLOW_QUERY})",
+        help=f"log queries at least this slow (default: from --config, else {SLOW_QUERY})",
     )
+    add_json(parser, "output the ready message as one JSON object")
+    tls = parser.add_argument_group("TLS")
     add_tls(
-        parser,
-        "certificates of those who may sign, for HOST:PORT",
-        "the server's certificate; clients show one, too",
-        "the key of the certificate",
+        tls,
+        "CA certificate used to verify clients and other nodes",
+        "server certificate",
+        "private key of the server certificate",
     )
-    parser.add_argument(
+    tls.add_argument(
         "--insecure",
         action="store_true",
-        help="listen beyond this machine without TLS: everybody on the way can do everything",
+        help="allow non-loopback addresses without TLS, that is, without encryption or "
+        "authentication",
     )
-    parser.add_argument(
-        "--http", metavar="HOST:PORT", help="a page to look at the database, its health and metrics"
+    web = parser.add_argument_group("web UI")
+    web.add_argument(
+        "--http", metavar="HOST:PORT", help="serve the web UI, health checks and metrics"
     )
-    parser.add_argument(
-        "--http-token", metavar="FILE", help="its text is needed to read the data of --http"
+    web.add_argument(
+        "--http-token", metavar="FILE", help="require the bearer token in this file for --http"
     )
-    add_json(parser, "say in one JSON object that it is ready")
     add_node(parser)
 
 
 def _seconds(text: str) -> float:
-    seconds = float(text)
-    if not 0 <= seconds < float("inf"):
-        raise ValueError
-    return seconds
+    with suppress(ValueError):
+        if 0 <= (seconds := float(text)) < math.inf:
+            return seconds
+    raise argparse.ArgumentTypeError(f"must be a non-negative number, got {text!r:.80}")
 
 
 def _config(options: argparse.Namespace) -> Config:
@@ -99,7 +121,7 @@ def _config(options: argparse.Namespace) -> Config:
 
 
 def _default_mode(settings: Settings) -> str:
-    """The default mode, unless a setting that was given requires another."""
+    """Return the default mode, unless a setting that was given requires another."""
     in_memory = settings.get("data_dir") == IN_MEMORY and not os.path.lexists(IN_MEMORY)
     if in_memory or settings.get("evict"):
         return StorageMode.MEMORY_ONLY.value
@@ -108,17 +130,17 @@ def _default_mode(settings: Settings) -> str:
 
 def _tls(options: argparse.Namespace) -> TLSConfig | None:
     if options.http and options.tls_ca is None and options.tls_cert and options.tls_key:
-        return None  # the page shows its certificate and asks for none
+        return None  # HTTPS for the web UI only, which requires no client certificates
     return tls_of(options)
 
 
-def _page(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManager[Any]:
-    """The server of --http; its result has the address of the page, if there is one."""
+def _web_ui(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManager[Any]:
+    """Return a context manager that yields the server for --http, or None without that option."""
     if options.http is None:
         if options.http_token is not None:
             warn(options, "--http-token has no effect without --http")
         return nullcontext()
-    from velocity.py.cli.web.server import PageServer  # it needs much that others do without
+    from velocity.py.cli.web.server import PageServer  # slow to import
 
     token = None
     if options.http_token is not None:
@@ -127,38 +149,38 @@ def _page(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManager
         except OSError as error:
             raise InputError(f"{options.http_token}: {error.strerror}") from None
         if not token:
-            raise InputError(f"{options.http_token}: holds no token")
+            raise InputError(f"{options.http_token}: the token file is empty")
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
     return PageServer(db, address_of(options.http), token, certificate)
 
 
 def run_serve(options: argparse.Namespace) -> int:
     config = _config(options)
-    logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alarms, whom it refuses
+    logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alerts, rejected clients
     if config.cluster is not None:
-        with _until_ended() as ended, VelocityDB(config) as db:
-            _wait(options, db, [config.cluster.listen], ended)
+        with _shutdown_event() as shutdown, VelocityDB(config) as db:
+            _run_until_shutdown(options, db, [config.cluster.listen], shutdown)
         return 0
     addresses = options.listen
     if not addresses:
         if config.data_dir is None:
-            raise InputError("no address given: use --listen HOST:PORT or --listen unix:PATH")
+            raise InputError("no address given. Use --listen HOST:PORT or --listen unix:PATH")
         addresses = [f"unix:{os.path.join(config.data_dir, SOCKET)}"]
     tls = _tls(options)
-    checked = checked_addresses(addresses, tls, options.insecure)  # before anything is made
+    checked = checked_addresses(addresses, tls, options.insecure)  # before any file is created
     if tls and options.http is None and all(each.path is not None for each in checked):
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
-    with _until_ended() as ended, VelocityDB(config) as db:
+    with _shutdown_event() as shutdown, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
-            _wait(options, db, server.addresses, ended)
+            _run_until_shutdown(options, db, server.addresses, shutdown)
     return 0
 
 
-def _wait(
-    options: argparse.Namespace, db: VelocityDB, addresses: Sequence[str], ended: threading.Event
+def _run_until_shutdown(
+    options: argparse.Namespace, db: VelocityDB, addresses: Sequence[str], shutdown: threading.Event
 ) -> None:
-    """Say that the database can be used, until a signal comes."""
-    with _page(options, db) as page:
+    """Report that the server is ready, then check its health periodically until a signal."""
+    with _web_ui(options, db) as page:
         url = page.url if page else None
         mode = db.config.storage_mode.value
         directory = db.config.data_dir and os.path.abspath(db.config.data_dir)
@@ -177,25 +199,25 @@ def _wait(
             },
             " ".join(["ready", *addresses, *([url] if url else [])]),
         )
-        looked = time.monotonic()
-        while not ended.wait(WAKE):
-            if time.monotonic() >= looked + LOOK:
-                db.health()  # which logs alarms
-                looked = time.monotonic()
+        checked_at = time.monotonic()
+        while not shutdown.wait(SIGNAL_POLL):
+            if time.monotonic() >= checked_at + LOOK:
+                db.health()  # logs new warnings
+                checked_at = time.monotonic()
 
 
 @contextmanager
-def _until_ended() -> Iterator[threading.Event]:
-    """An event that a signal to end sets. A second signal does not wait."""
-    ended = threading.Event()
+def _shutdown_event() -> Iterator[threading.Event]:
+    """Yield an event that SIGTERM or SIGINT sets. A second signal terminates at once."""
+    shutdown = threading.Event()
 
-    def end(number: int, frame: object) -> None:
+    def handle(number: int, frame: object) -> None:
         signal.signal(number, signal.SIG_DFL)
-        ended.set()
+        shutdown.set()
 
-    before = {each: signal.signal(each, end) for each in (signal.SIGTERM, signal.SIGINT)}
+    before = {each: signal.signal(each, handle) for each in (signal.SIGTERM, signal.SIGINT)}
     try:
-        yield ended
+        yield shutdown
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)

@@ -1,4 +1,4 @@
-"""bench: how quick the database is on this machine, with settings and documents of the user."""
+"""The bench command: measures basic operations on this machine."""
 
 from __future__ import annotations
 
@@ -13,61 +13,90 @@ from pathlib import Path
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields
-from velocity.py.cli.common.options import add_command, add_json
+from velocity.py.cli.common.options import add_command, add_json, check_minimum
 from velocity.py.cli.common.settings import Settings
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
 
 SEED = 20_051_120
-BAR = 24  # columns, for so many decades of calls a second:
-SLOWEST, DECADES = 100, 5
-Results = dict[str, float]  # calls a second
+# The bars are logarithmic: BAR columns span DECADES powers of ten, from SLOWEST ops/s.
+BAR, DECADES, SLOWEST = 24, 5, 100
+Results = dict[str, float]  # ops/s by operation
 
 
 def add_commands(commands: Any) -> None:
-    help = "measure puts, gets and compare-and-swaps in a directory of its own"
-    parser = add_command(commands, "bench", run, help)
-    parser.add_argument("--documents", type=int, default=100_000, metavar="N")
+    parser = add_command(
+        commands,
+        "bench",
+        run,
+        "measure read and write performance on this machine",
+        [
+            "bench --documents 1000 --save before.json",
+            "bench --documents 1000 --mode persistent --against before.json",
+        ],
+        "Uses a temporary database.",
+    )
+    parser.add_argument(
+        "--documents",
+        type=int,
+        default=100_000,
+        metavar="N",
+        help="number of documents (default: 100,000)",
+    )
     modes = [mode.value for mode in StorageMode]
-    parser.add_argument("--mode", dest="storage_mode", choices=modes, help="memory-first")
-    parser.add_argument("--sync-writes", action="store_true", help="each write waits for the disk")
-    parser.add_argument("--config", metavar="FILE", help="settings of Config, as TOML")
-    parser.add_argument("--document", metavar="JSON", help="one like yours, with a field `state`")
-    parser.add_argument("--dir", metavar="DIR", help="a directory on the disk to measure")
-    parser.add_argument("--save", metavar="FILE", help="keep the result")
-    parser.add_argument("--against", metavar="FILE", help="compare with a result that was kept")
-    add_json(parser, "print calls a second as one JSON object")
+    parser.add_argument(
+        "--mode",
+        dest="storage_mode",
+        metavar="MODE",
+        help=f"storage mode: {', '.join(modes)} (default: from --config, else memory-first)",
+        **one_of(modes),
+    )
+    parser.add_argument("--sync-writes", action="store_true", help="wait for fsync on every write")
+    parser.add_argument("--config", metavar="FILE", help="read settings from a TOML file")
+    parser.add_argument(
+        "--document",
+        metavar="JSON",
+        help="document to store; the benchmark sets its field 'state' (default: four small fields)",
+    )
+    parser.add_argument(
+        "--dir",
+        metavar="DIR",
+        help="directory on the disk to measure (default: the system's temporary directory)",
+    )
+    parser.add_argument("--save", metavar="FILE", help="save the results to a file")
+    parser.add_argument("--against", metavar="FILE", help="compare with results from --save")
+    add_json(parser, "output the operations per second as one JSON object")
 
 
 def run(options: argparse.Namespace) -> int:
     count = options.documents
-    if count < 1:
-        raise InputError(f"--documents: {count} is below 1")
-    sample = None if options.document is None else load_fields(options.document)
-    before = {} if options.against is None else _kept(options.against)
+    check_minimum("--documents", count, 1)
+    sample = None if options.document is None else load_fields(options.document, "--document")
+    baseline = {} if options.against is None else _load_results(options.against)
     try:
-        place = tempfile.TemporaryDirectory(prefix="velocity-bench-", dir=options.dir)
+        temporary = tempfile.TemporaryDirectory(prefix="velocity-bench-", dir=options.dir)
     except OSError as error:
         raise InputError(f"{options.dir}: {error.strerror}") from None
     results: Results = {}
-    with place as directory, VelocityDB(_config(options, directory)) as db:
-        for what, calls, work in _works(db, count, sample):
+    with temporary as directory, VelocityDB(_config(options, directory)) as db:
+        for name, calls, benchmark in _benchmarks(db, count, sample):
             start = time.perf_counter()
-            work()
-            results[what] = calls / (time.perf_counter() - start)
+            benchmark()
+            results[name] = calls / (time.perf_counter() - start)
             if not options.json:
-                print(_line(what, results, before), flush=True)
+                print(_line(name, results, baseline), flush=True)
     if options.json:
-        print(dump_json({**results, "against": before} if before else results))
+        print(dump_json({**results, "against": baseline} if baseline else results))
     if options.save is not None:
         Path(options.save).write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     return 0
 
 
 def _config(options: argparse.Namespace, directory: str) -> Config:
-    """The user's settings, but for the place."""
+    """Return the user's settings, with the data directory replaced."""
     settings = Settings(options)
     settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
     settings.discard("data_dir", "a temporary directory (see --dir)")
@@ -75,27 +104,27 @@ def _config(options: argparse.Namespace, directory: str) -> Config:
     return settings.config(storage_mode=mode, data_dir=directory)
 
 
-def _kept(path: str) -> Results:
+def _load_results(path: str) -> Results:
     try:
         results = json.loads(Path(path).read_text(encoding="utf-8"))
-        return {str(what): float(speed) for what, speed in results.items()}
+        return {str(name): float(speed) for name, speed in results.items()}
     except OSError as error:
         raise InputError(f"{path}: {error.strerror}") from None
     except (ValueError, TypeError, AttributeError):
-        raise InputError(f"{path}: is no result of velocity bench --save") from None
+        raise InputError(f"{path}: not a results file written by velocity bench --save") from None
 
 
-def _line(what: str, results: Results, before: Results) -> str:
-    speed = results[what]
+def _line(name: str, results: Results, baseline: Results) -> str:
+    speed = results[name]
     bar = "█" * max(1, round(BAR * math.log10(max(speed / SLOWEST, 1)) / DECADES))
-    beside = f"{speed / before[what]:5.2f}× " if before.get(what) else ""
-    return f"{what:28} {speed:>12,.0f} /s {1e6 / speed:>9.2f} µs  {beside}{bar}"
+    ratio = f"{speed / baseline[name]:5.2f}× " if baseline.get(name) else ""
+    return f"{name:28} {speed:>12,.0f} ops/s {1e6 / speed:>9.2f} µs  {ratio}{bar}"
 
 
-def _works(
+def _benchmarks(
     db: VelocityDB, count: int, sample: dict[str, Any] | None
 ) -> Iterator[tuple[str, int, Callable[[], object]]]:
-    """What is measured: its name, the number of calls, and the calls."""
+    """Yield each benchmark's name, its number of operations and the function that runs it."""
     users = db.create_collection("users")
     ids = [f"user{number}" for number in range(count)]
     documents = [

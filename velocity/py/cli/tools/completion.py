@@ -1,4 +1,4 @@
-"""completion: scripts by which shells complete commands and their options."""
+"""The completion command: generates completion scripts for bash, zsh and fish."""
 
 from __future__ import annotations
 
@@ -7,35 +7,36 @@ import shlex
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.options import add_command
 
-Parsers = dict[str, argparse.ArgumentParser]
+Parsers = dict[str, Parser]
 
 
-def add_commands(commands: Any) -> None:
+def add_commands(commands: Any, program: Parser) -> None:
     parser = add_command(
-        commands, "completion", None, "print a script by which a shell completes commands"
+        commands,
+        "completion",
+        lambda options: run_completion(options, program.visible_commands),
+        "print a completion script for bash, zsh or fish",
+        [
+            "completion bash > ~/.local/share/bash-completion/completions/velocity",
+            "completion fish > ~/.config/fish/completions/velocity.fish",
+        ],
     )
-    parser.add_argument("shell", choices=sorted(SCRIPTS), help="which shell reads it")
-    parser.set_defaults(run=lambda options: run_completion(options, commands.choices))
+    parser.add_argument("shell", help="shell to generate the script for", **one_of(sorted(SCRIPTS)))
 
 
-def run_completion(options: argparse.Namespace, known: Parsers) -> int:
-    for line in SCRIPTS[options.shell](known):
+def run_completion(options: argparse.Namespace, commands: Parsers) -> int:
+    for line in SCRIPTS[options.shell](commands):
         print(line)
     return 0
 
 
-def _below(parser: argparse.ArgumentParser) -> Parsers:
-    """The commands of a command, such as `cluster members`."""
-    found = [action.choices for action in parser._actions if action.nargs == argparse.PARSER]
-    return dict(found[0] or {}) if found else {}
-
-
-def _options(parser: argparse.ArgumentParser) -> list[argparse.Action]:
-    """With those of the commands below."""
-    parsers = [parser, *_below(parser).values()]
-    options = [action for each in parsers for action in each._actions if action.option_strings]
+def _options(parser: Parser) -> list[argparse.Action]:
+    """Return the visible options of a command and of its subcommands."""
+    parsers = [parser, *parser.visible_commands.values()]
+    options = [action for each in parsers for action in each.visible_options.values()]
     return list({_long(action): action for action in options}.values())
 
 
@@ -43,41 +44,41 @@ def _long(action: argparse.Action) -> str:
     return action.option_strings[-1]
 
 
-def _bash(known: Parsers) -> Iterator[str]:
+def _bash(commands: Parsers) -> Iterator[str]:
     yield "_velocity() {"
     yield '  local word="${COMP_WORDS[COMP_CWORD]}" words'
     yield '  case "${COMP_WORDS[1]}" in'
-    for name, parser in known.items():
-        words = " ".join([*_below(parser), *map(_long, _options(parser))])
+    for name, parser in commands.items():
+        words = " ".join([*parser.visible_commands, *map(_long, _options(parser))])
         yield f"    {name}) words={shlex.quote(words)} ;;"
     yield "  esac"
-    yield f'  [ "$COMP_CWORD" = 1 ] && words={shlex.quote(" ".join(known))}'
+    yield f'  [ "$COMP_CWORD" = 1 ] && words={shlex.quote(" ".join(commands))}'
     yield '  COMPREPLY=($(compgen -W "$words" -- "$word"))'
     yield "}"
-    yield "complete -o default -F _velocity velocity"  # files, where nothing fits
+    yield "complete -o default -F _velocity velocity"  # fall back to file names
 
 
-def _zsh(known: Parsers) -> Iterator[str]:
+def _zsh(commands: Parsers) -> Iterator[str]:
     yield "autoload -U +X compinit bashcompinit && compinit && bashcompinit"
-    yield from _bash(known)
+    yield from _bash(commands)
 
 
-def _fish(known: Parsers) -> Iterator[str]:
-    for name, parser in known.items():
-        about = shlex.quote(str(parser.description))
-        yield f"complete -c velocity -n __fish_use_subcommand -f -a {name} -d {about}"
-        for below, under in _below(parser).items():
+def _fish(commands: Parsers) -> Iterator[str]:
+    for name, parser in commands.items():
+        description = shlex.quote(parser.summary)
+        yield f"complete -c velocity -n __fish_use_subcommand -f -a {name} -d {description}"
+        for action_name, action_parser in parser.visible_commands.items():
             yield (
                 f'complete -c velocity -n "__fish_seen_subcommand_from {name}" '
-                f"-f -a {below} -d {shlex.quote(str(under.description))}"
+                f"-f -a {action_name} -d {shlex.quote(action_parser.summary)}"
             )
         for action in _options(parser):
             option = _long(action).removeprefix("--")
-            about = shlex.quote((action.help or "").replace("%%", "%"))
+            description = shlex.quote((action.help or "").replace("%%", "%"))
             takes = "" if action.nargs == 0 else " -r"
             yield (
                 f'complete -c velocity -n "__fish_seen_subcommand_from {name}" '
-                f"-l {option}{takes} -d {about}"
+                f"-l {option}{takes} -d {description}"
             )
 
 

@@ -1,4 +1,4 @@
-"""demo: the command in front of velocity.py.demo."""
+"""The demo command, which runs velocity.py.demo."""
 
 from __future__ import annotations
 
@@ -9,7 +9,13 @@ from typing import Any
 
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json
-from velocity.py.cli.common.options import DEFAULT_MODE, add_command, add_json, add_mode
+from velocity.py.cli.common.options import (
+    DEFAULT_MODE,
+    add_command,
+    add_json,
+    add_mode,
+    check_minimum,
+)
 from velocity.py.demo.jobs import TraceError
 from velocity.py.demo.scheduler import Demo
 
@@ -17,21 +23,41 @@ JOBS, WORKERS = 100_000, 4
 
 
 def add_commands(commands: Any) -> None:
-    help = "run a job scheduler on a durable database, kill it half way, prove nothing was lost"
-    parser = add_command(commands, "demo", run, help)
-    parser.add_argument("--jobs", type=int, metavar="N", help=f"jobs to make (default: {JOBS:,})")
-    parser.add_argument("--trace", metavar="FILE", help="jobs from a trace in SWF, gzip or plain")
-    parser.add_argument("--workers", type=int, default=WORKERS, metavar="N", help="worker threads")
-    parser.add_argument("--keep", metavar="DIR", help="keep the database in this new directory")
+    parser = add_command(
+        commands,
+        "demo",
+        run,
+        "demonstrate crash recovery with a job scheduler",
+        ["demo --jobs 1000"],
+        "Kills the scheduler with SIGKILL when half of the jobs are done, restarts it, and checks "
+        "that no job was lost and each ran exactly once. Exits with 1 if a check fails.",
+    )
+    parser.add_argument(
+        "--jobs", type=int, metavar="N", help=f"number of jobs to generate (default: {JOBS:,})"
+    )
+    parser.add_argument(
+        "--trace",
+        metavar="FILE",
+        help="read the jobs from a Standard Workload Format trace, plain or gzip",
+    )
+    parser.add_argument(
+        "--workers",
+        type=int,
+        default=WORKERS,
+        metavar="N",
+        help=f"number of worker threads (default: {WORKERS})",
+    )
+    parser.add_argument(
+        "--keep", metavar="DIR", help="keep the database in this new or empty directory"
+    )
     add_mode(parser, "--mode")
-    add_json(parser, "print one JSON object; what is going on goes to standard error")
+    add_json(parser, "output the result as one JSON object, and progress on standard error")
 
 
 def run(options: argparse.Namespace) -> int:
-    if options.workers < 1:
-        raise InputError(f"--workers: {options.workers} is below 1")
-    if options.jobs is not None and options.jobs < 2:
-        raise InputError(f"--jobs: {options.jobs} is below 2")
+    check_minimum("--workers", options.workers, 1)
+    if options.jobs is not None:
+        check_minimum("--jobs", options.jobs, 2)
     demo = Demo(
         jobs=options.jobs if options.jobs or options.trace else JOBS,
         trace=options.trace,

@@ -1,4 +1,4 @@
-"""shell: the commands at a prompt, with history and completion of names."""
+"""The shell command: an interactive prompt with history and tab completion."""
 
 from __future__ import annotations
 
@@ -9,82 +9,108 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from velocity._core.suggestions import did_you_mean
+from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.json_text import DECODER
 from velocity.py.cli.common.options import add_command, add_database
 
 Main = Callable[[list[str]], int]
 
-HISTORY_MAX = 1000  # lines that are kept
-ENDS = ("exit", "quit")
+HISTORY_MAX = 1000  # lines
+EXIT_COMMANDS = ("exit", "quit")
+HELP_FOOTER = "Type 'help COMMAND' for its options and examples, or 'exit' to quit."
 
 
-def add_commands(commands: Any, main: Main) -> None:
-    """main: runs one command."""
-    parser = add_command(commands, "shell", None, "type commands at a prompt")
+def add_commands(commands: Any, program: Parser, main: Main) -> None:
+    """Register the shell, which runs each command of `program` by calling `main`."""
+    parser = add_command(
+        commands,
+        "shell",
+        lambda options: run_shell(options, program, main),
+        "start an interactive prompt",
+        ["shell -d shop", "shell --connect 127.0.0.1:7001"],
+        "At the prompt, omit 'velocity' and the database options. JSON needs no quotes.",
+    )
     add_database(parser)
-    parser.set_defaults(run=lambda options: run_shell(options, main, commands.choices))
 
 
-def run_shell(
-    options: argparse.Namespace, main: Main, known: dict[str, argparse.ArgumentParser]
-) -> int:
-    place = _place(options)
-    there = len(_names(options))
-    known = {name: parser for name, parser in known.items() if parser.get_default("on_database")}
-    del known["shell"]
-    prompted = sys.stdin is not None and sys.stdin.isatty()
-    if prompted:
-        print(f"{there} collections. help lists the commands, exit ends.")
+def run_shell(options: argparse.Namespace, program: Parser, main: Main) -> int:
+    database = _database_arguments(options)
+    count = len(_names(options))
+    interactive = sys.stdin is not None and sys.stdin.isatty()
+    if interactive:
+        plural = "" if count == 1 else "s"
+        print(f"{count} collection{plural}. Type 'help' to list the commands, or 'exit' to quit.")
     code = 0
-    with _Prompt(known, lambda: _names(options), prompted):
-        for line in _lines(prompted):
+    with _Prompt(_available(program), lambda: _names(options), interactive):
+        for line in _lines(interactive):
             try:
                 words = split(line)
-                if words[:1] and words[0] in ENDS:
+                if words[:1] and words[0] in EXIT_COMMANDS:
                     return code
                 if words:
-                    code = _run(words, place, main, known)
+                    code = _run(words, database, program, main)
             except InputError as error:
                 print(error, file=sys.stderr)
-                code = 2
+                code = EXIT_INPUT
     return code
 
 
-def _run(
-    words: list[str], place: list[str], main: Main, known: dict[str, argparse.ArgumentParser]
-) -> int:
-    command = words[0]
-    if command == "help":
-        for name, parser in known.items():
-            print(f"{name:12} {parser.description}")
+def _available(program: Parser) -> dict[str, Parser]:
+    """Return the commands that the shell offers: those that work on a database."""
+    return {
+        name: parser
+        for name, parser in program.visible_commands.items()
+        if parser.get_default("on_database") and name != "shell"
+    }
+
+
+def _command(name: str, program: Parser) -> Parser:
+    """Look up a command by its name or alias. Raises InputError if the shell does not offer it."""
+    available = _available(program)
+    if name not in program.commands:
+        suggestion = did_you_mean(name, [*available, "help", *EXIT_COMMANDS])
+        hint = suggestion or ". Type 'help' to list the commands"
+        raise InputError(f"unknown command {name!r:.80}{hint}")
+    if program.commands[name] not in available.values():
+        raise InputError(f"command {name!r} is not available in the shell")
+    return program.commands[name]
+
+
+def _run(words: list[str], database: list[str], program: Parser, main: Main) -> int:
+    name, *arguments = words
+    if name == "help":
+        if arguments and arguments[0] not in ("help", *EXIT_COMMANDS):
+            _command(arguments[0], program).print_help()
+        else:
+            print(f"{command_list(_available(program))}\n\n{HELP_FOOTER}")
         return 0
-    if command not in known:
-        raise InputError(f"there is no {command!r} here: help lists the commands")
+    _command(name, program)
     try:
-        return main([command, *place, *words[1:]])
-    except SystemExit as end:  # of the arguments, which were named already
+        return main([name, *database, *arguments])
+    except SystemExit as end:  # the parser has already printed its error or help
         return end.code if isinstance(end.code, int) else 1
 
 
-def _place(options: argparse.Namespace) -> list[str]:
-    """The arguments that name the database, for every command."""
-    place = []
+def _database_arguments(options: argparse.Namespace) -> list[str]:
+    """Return the arguments that select the shell's database, to pass to every command."""
+    arguments = []
     for name in ("data_dir", "storage_mode", "connect", "tls_ca", "tls_cert", "tls_key"):
         if value := getattr(options, name):
-            place += [f"--{name.replace('_', '-')}", value]
-    return place
+            arguments += [f"--{name.replace('_', '-')}", value]
+    return arguments
 
 
 def _names(options: argparse.Namespace) -> list[str]:
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         return db.list_collections()
 
 
 def split(line: str) -> list[str]:
-    """The words of a line. A word is as it stands, in quotes, or JSON, which may hold spaces.
-    Raises InputError."""
+    """Split a line into bare words, quoted strings and JSON values. Raises InputError."""
     words, at = [], 0
     while at < len(line):
         if line[at].isspace():
@@ -94,13 +120,13 @@ def split(line: str) -> list[str]:
             try:
                 _, end = DECODER.raw_decode(line, at)
             except ValueError as error:
-                raise InputError(f"not JSON: {error}") from None
+                raise InputError(f"invalid JSON: {error}") from None
             except RecursionError:
-                raise InputError("not JSON: nested too deeply") from None
+                raise InputError("invalid JSON: nested too deeply") from None
         elif line[at] in "'\"":
             end = line.find(line[at], at + 1) + 1
             if not end:
-                raise InputError(f"the {line[at]} at {at + 1} has no end")
+                raise InputError(f"unclosed quote {line[at]} at column {at + 1}")
             words.append(line[at + 1 : end - 1])
             at = end
             continue
@@ -111,35 +137,35 @@ def split(line: str) -> list[str]:
     return words
 
 
-def _lines(prompted: bool) -> Iterator[str]:
+def _lines(interactive: bool) -> Iterator[str]:
     while True:
         try:
-            yield input("velocity> " if prompted else "")
+            yield input("velocity> " if interactive else "")
         except EOFError:
-            if prompted:
+            if interactive:
                 print()
             return
-        except KeyboardInterrupt:  # as in other shells: the line is given up
+        except KeyboardInterrupt:  # discard the line, as other shells do
             print()
 
 
 class _Prompt:
-    """Lines of earlier times, and Tab, while the prompt is there."""
+    """A context manager that enables readline's history and tab completion."""
 
     def __init__(
         self,
-        known: dict[str, argparse.ArgumentParser],
+        commands: dict[str, Parser],
         names: Callable[[], list[str]],
-        prompted: bool,
+        interactive: bool,
     ) -> None:
-        self._known, self._names = known, names
+        self._commands, self._names = commands, names
         self._readline: Any = None
         state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
         self._file = Path(state, "velocity", "history")
-        if prompted:
+        if interactive:
             try:
                 import readline
-            except ImportError:  # some builds of Python have none
+            except ImportError:  # some Python builds lack it
                 return
             self._readline = readline
 
@@ -153,7 +179,7 @@ class _Prompt:
         try:
             self._readline.read_history_file(self._file)
         except OSError:
-            pass  # the first time
+            pass  # no history yet
 
     def __exit__(self, *error: object) -> None:
         if self._readline is None:
@@ -165,7 +191,7 @@ class _Prompt:
             self._readline.write_history_file(self._file)
             self._file.chmod(0o600)
         except OSError as reason:
-            print(f"{self._file}: the history is not kept: {reason.strerror}", file=sys.stderr)
+            print(f"{self._file}: cannot save the history: {reason.strerror}", file=sys.stderr)
 
     def _complete(self, text: str, nth: int) -> str | None:
         line = self._readline.get_line_buffer()[: self._readline.get_begidx()]
@@ -173,12 +199,14 @@ class _Prompt:
         return found[nth] + " " if nth < len(found) else None
 
     def choices(self, before: list[str], text: str) -> list[str]:
-        """What may stand behind the words before."""
+        """Return the completions for `text`, which follows the words in `before`."""
         if not before:
-            return sorted([*self._known, "help", *ENDS])
-        parser = self._known.get(before[0])
+            return sorted([*self._commands, "help", *EXIT_COMMANDS])
+        if before == ["help"]:
+            return sorted(self._commands)
+        parser = self._commands.get(before[0])
         if parser is None:
             return []
         if text.startswith("-"):
-            return sorted(parser._option_string_actions)
+            return sorted(parser.visible_options)
         return self._names() if len(before) == 1 else []

@@ -1,4 +1,4 @@
-"""simulate: runs the cluster's consensus under injected faults and validates its guarantees."""
+"""The simulate command: runs a simulated cluster with injected faults and checks its invariants."""
 
 from __future__ import annotations
 
@@ -9,19 +9,36 @@ from typing import Any
 from velocity.py.cli.common.console import Progress, say
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
-from velocity.py.cli.common.options import add_command, add_json
+from velocity.py.cli.common.options import add_command, add_json, check_minimum
 
 SHOWN = ("reads", "leaders", "crashes", "snapshots", "member changes")
 
 
 def add_commands(commands: Any) -> None:
-    simulate = add_command(commands, "simulate", run, "try a cluster's promises under faults")
-    simulate.add_argument("--seed", type=int, default=1, metavar="N", help="the first schedule")
-    simulate.add_argument("--schedules", type=int, default=1, metavar="N", help="how many")
-    simulate.add_argument("--nodes", type=int, default=3, metavar="N", help="default: 3")
-    simulate.add_argument("--eventual", action="store_true", help="try eventual collections")
-    add_json(simulate)
-    simulate.add_argument("--steps", type=int, default=3000, metavar="N", help="of a schedule")
+    parser = add_command(
+        commands,
+        "simulate",
+        run,
+        "run a fault-injection simulation of a cluster",
+        ["simulate --nodes 5 --schedules 2 --steps 500"],
+        "A schedule is one reproducible sequence of operations and faults. Exits with 1 if a "
+        "schedule violates an invariant.",
+    )
+    for option, default, help in (
+        ("--seed", 1, "random seed of the first schedule"),
+        ("--schedules", 1, "number of schedules, with consecutive seeds"),
+        ("--nodes", 3, "number of nodes, from 1 to 9"),
+        ("--steps", 3000, "number of steps per schedule"),
+    ):
+        parser.add_argument(
+            option, type=int, default=default, metavar="N", help=f"{help} (default: {default})"
+        )
+    parser.add_argument(
+        "--eventual",
+        action="store_true",
+        help="simulate collections with the eventual consistency level",
+    )
+    add_json(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -29,8 +46,10 @@ def run(options: argparse.Namespace) -> int:
     from velocity.py.simulation.eventual import EventualWorld
     from velocity.py.simulation.world import World
 
-    if not 1 <= options.nodes <= 9 or options.schedules < 1 or options.steps < 1:
-        raise InputError("--nodes is 1 to 9, --schedules and --steps are 1 or more")
+    if not 1 <= options.nodes <= 9:
+        raise InputError(f"--nodes must be between 1 and 9, got {options.nodes}")
+    check_minimum("--schedules", options.schedules, 1)
+    check_minimum("--steps", options.steps, 1)
     kind = EventualWorld if options.eventual else World
     writes = "local writes" if options.eventual else "acknowledged writes"
     total: Counter[str] = Counter()
@@ -42,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
             world.run(options.steps)
         except InvariantViolation as error:
             broken += 1
-            say(f"seed {seed}: broken promise: {error}")
+            say(f"seed {seed}: invariant violated: {error}")
         total += world.count
         progress.show(seed - options.seed + 1)
     progress.end(options.schedules)
@@ -53,6 +72,6 @@ def run(options: argparse.Namespace) -> int:
         options,
         {"schedules": options.schedules, "nodes": options.nodes, "broken": broken, **counts},
         f"{options.schedules} schedules of {options.nodes} nodes: {seen}",
-        f"{broken} broke a promise" if broken else "every promise was kept",
+        f"schedules that violated an invariant: {broken}" if broken else "no invariant violations",
     )
     return int(broken > 0)

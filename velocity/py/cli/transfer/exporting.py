@@ -1,6 +1,7 @@
-"""export: whole collections as lines that import reads, or as files for other programs.
+"""The export command: writes collections as export records, or as plain documents.
 
-A line is {"collection": ..., "id": ..., "fields": {...}}, with "expires" where the document does.
+An export record is {"collection": ..., "id": ..., "fields": {...}}, plus "expires" if the document
+has a TTL.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import IO, Any
 
 from velocity._core.document import Document
 from velocity.py.api.collection import Collection
+from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, open_stream
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
@@ -31,29 +33,55 @@ from velocity.py.runtime.files import retry_interrupted, sync_file
 
 
 def add_commands(commands: Any) -> None:
-    save = add_command(commands, "export", run, "write documents to a file")
-    add_database(save)
-    save.add_argument("collection", nargs="*", help="default: all")
-    save.add_argument("-o", "--output", metavar="FILE", default="-")
-    save.add_argument("--format", choices=FORMATS, help="default: as FILE is named, or json")
-    save.add_argument("--id-field", metavar="NAME", help="write the documents, their ids as NAME")
-    save.add_argument("--schemas", action="store_true", help="with schemas, levels and indexes")
+    parser = add_command(
+        commands,
+        "export",
+        run,
+        "export collections to a file",
+        ["export -d shop --schemas -o shop.jsonl.gz", "export -d shop users -o users.csv"],
+        "JSON and msgpack files contain export records, which 'velocity import' reads without "
+        "further options. Other formats contain plain documents.",
+    )
+    add_database(parser)
+    parser.add_argument("collection", nargs="*", help="collections to export (default: all)")
+    parser.add_argument(
+        "-o",
+        "--output",
+        metavar="FILE",
+        default="-",
+        help="output file; .gz, .bz2, .xz and .zst are compressed (default: standard output)",
+    )
+    parser.add_argument(
+        "--format",
+        metavar="FORMAT",
+        help=f"file format: {', '.join(FORMATS)} (default: from the file name, else json)",
+        **one_of(FORMATS),
+    )
+    parser.add_argument(
+        "--id-field",
+        metavar="NAME",
+        help=f"write plain documents, with the id in this field (default: {ID} in formats that "
+        "have no export records)",
+    )
+    parser.add_argument(
+        "--schemas", action="store_true", help="include schemas, consistency levels and indexes"
+    )
 
 
 def run(options: argparse.Namespace) -> int:
     format = options.format or format_of(options.output) or "json"
-    with open_database(options, reads=True) as db:
+    with open_database(options, read_only=True) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         collections = [collection_of(db, name) for name in names]
         if options.id_field is None and format in ("json", "msgpack"):
             _export(collections, options, format == "msgpack")
             return 0
         if options.schemas:
-            raise InputError("--schemas goes with exported lines, not with documents themselves")
+            raise InputError("--schemas requires the json or msgpack format, without --id-field")
         if format in SINGLE_COLLECTION and len(collections) != 1:
-            there = ", ".join(names) or "none"
-            raise InputError(f"--format {format} holds one collection: name it ({there})")
-        with _output(options.output) as whole, compressed(whole, options.output) as file:
+            listed = ", ".join(names) or "none"
+            raise InputError(f"format {format} requires exactly one collection, got {listed}")
+        with _output(options.output) as output, compressed(output, options.output) as file:
             write(file, format, collections, options.id_field or ID)
     return 0
 
@@ -62,7 +90,7 @@ def _export(collections: list[Collection], options: argparse.Namespace, binary: 
     pack = msgpack().packb if binary else _line
     progress = Progress("export", sum(map(len, collections)))
     count = 0
-    with _output(options.output) as whole, compressed(whole, options.output) as file:
+    with _output(options.output) as output, compressed(output, options.output) as file:
         for collection in collections if options.schemas else ():
             file.write(pack(schema_line(collection, binary)))
         for document in _exported(collections, binary):
@@ -93,15 +121,15 @@ def _line(document: dict[str, Any]) -> bytes:
 
 @contextmanager
 def _output(path: str) -> Iterator[IO[bytes]]:
-    """The file to write, which comes into place when it is whole; a failure leaves what was there.
+    """Open the output. A regular file is replaced atomically, and only if the export succeeds.
 
-    Standard output, and what is no regular file (a pipe, a device), are written as they are.
+    Standard output, pipes and devices are written directly.
     """
     if path == "-" or (os.path.exists(path) and not os.path.isfile(path)):
         with open_stream(path, "wb") as file:
             yield file
         return
-    target = os.path.realpath(path)  # a link stays one
+    target = os.path.realpath(path)  # preserve a symbolic link
     temporary = f"{target}.{os.getpid()}.tmp"
     try:
         with open_stream(temporary, "xb", named=path) as file:

@@ -1,8 +1,8 @@
-"""Generates IDs for documents that are imported without one.
+"""Generates ids for documents that are imported without one.
 
-Repeating an interrupted import must not store documents twice. The IDs of a file are therefore
+Repeating an interrupted import must not store documents twice. The ids of a file are therefore
 derived from a seed, which stays in the data directory until the import is complete. A second
-attempt gives the same documents the same IDs.
+attempt gives the same documents the same ids.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_fi
 from velocity.py.values.ids import encode
 
 _RANDOM_BITS = 80
-_STEP_BITS = 32  # a random gap between IDs, so that one does not predict the next
+_STEP_BITS = 32  # a random gap between ids, so that one does not predict the next
 
 
 class IdGenerator:
-    """Derives ascending IDs from the positions of the documents in one file."""
+    """Derives ascending ids from the positions of the documents in one file."""
 
     def __init__(self, directory: str, collection: str, file: IO[bytes]) -> None:
         self._seed = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)

@@ -1,4 +1,4 @@
-"""import: documents from a file, each an exported line or the document itself."""
+"""The import command: stores export records or plain documents from a file."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from tempfile import TemporaryDirectory
 from typing import Any, cast
 
 from velocity._core.errors import StorageError, VelocityError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, open_stream, say
 from velocity.py.cli.common.database import MANIFEST, open_database
 from velocity.py.cli.common.errors import DamageError, InputError
@@ -26,7 +28,13 @@ from velocity.py.cli.common.json_text import (
     parse_time,
     print_result,
 )
-from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+from velocity.py.cli.common.options import (
+    add_command,
+    add_database,
+    add_json,
+    check_minimum,
+    data_dir,
+)
 from velocity.py.cli.formats import FORMATS, ReadOptions, Source, read
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
 from velocity.py.cli.formats.nested_lists import lists_in
@@ -36,48 +44,85 @@ from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_l
 from velocity.py.cli.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
 from velocity.py.config.settings import Config
 
-BATCH = 1000  # documents that are stored together
-LINE = {"collection", "id", "fields", "expires", "version", "created", "modified"}  # its fields
+BATCH = 1000  # documents per write
+FIELDS_SHOWN = 10  # in an error message
+RECORD_KEYS = {"collection", "id", "fields", "expires", "version", "created", "modified"}
 
-_OBJECT_ID = re.compile("[0-9a-f]{24}")  # of MongoDB, which has other ids beside them
+_OBJECT_ID = re.compile("[0-9a-f]{24}")  # MongoDB mixes these with ids of other types
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 def add_commands(commands: Any) -> None:
-    load = add_command(commands, "import", run, "store documents from a file")
-    add_database(load)
-    add_json(load)
-    load.add_argument("file", nargs="?", default="-", help="default: standard input")
-    load.add_argument("-c", "--collection", help="where they go, whatever the lines name")
-    load.add_argument("--id-field", metavar="NAME", help="lines are documents; their id field")
-    load.add_argument("--auto-id", action="store_true", help="lines are documents; ids are made")
-    load.add_argument("--skip", type=int, default=0, metavar="N", help="leave out the first N")
-    load.add_argument("--on-error", choices=["stop", "skip"], default="stop")
-    load.add_argument("--insert-only", action="store_true", help="leave documents that are there")
-    load.add_argument("--dry-run", action="store_true", help="read and check, store nothing")
-    load.add_argument("--clean", action="store_true", help="mend odd spaces and accents in texts")
-    load.add_argument("--format", choices=FORMATS, help="default: as the file shows")
-    load.add_argument("--table", metavar="NAME", help="the sheet, table or list that is meant")
-    load.add_argument("--encoding", type=_encoding, help="of a text that is not UTF-8")
-    tables = load.add_argument_group("tables as text (CSV)")
-    tables.add_argument("--separator", type=_separator, metavar="C", help="what parts the cells")
-    tables.add_argument("--header", type=_names, metavar="A,B", help="names of the columns")
-    tables.add_argument("--decimal", choices=[",", "."], help="the decimal mark")
-    tables.add_argument("--null", type=_words, default=(), metavar="A,B", help="cells to be null")
-    tables.add_argument("--dates", choices=DATE_ORDERS, help="what 03/04/2024 begins with")
+    parser = add_command(
+        commands,
+        "import",
+        run,
+        "import documents from JSON, CSV, Parquet and other files",
+        [
+            "import -d copy shop.jsonl.gz",
+            "import -d shop people.csv -c people --id-field email",
+            "import -d shop people.csv -c people --auto-id --dry-run",
+        ],
+        "Files written by other programs require --collection, and --id-field or --auto-id.",
+    )
+    add_database(parser)
+    add_json(parser)
+    add = parser.add_argument
+    add("file", nargs="?", default="-", help="file to import (default: standard input)")
+    add("-c", "--collection", help="target collection (default: the one in each export record)")
+    add("--id-field", metavar="NAME", help="read plain documents, with the id in this field")
+    add("--auto-id", action="store_true", help="read plain documents and generate their ids")
+    add("--skip", type=int, default=0, metavar="N", help="skip the first N documents (default: 0)")
+    add(
+        "--on-error",
+        default="stop",
+        help="stop at an invalid document, or skip it (default: stop)",
+        **one_of(["stop", "skip"]),
+    )
+    add("--insert-only", action="store_true", help="skip documents whose id already exists")
+    add("--dry-run", action="store_true", help="validate the file without storing anything")
+    add("--clean", action="store_true", help="trim strings and normalize spaces and accents")
+    add(
+        "--format",
+        metavar="FORMAT",
+        help=f"file format: {', '.join(FORMATS)} (default: detected)",
+        **one_of(FORMATS),
+    )
+    add("--table", metavar="NAME", help="Excel sheet, SQLite table or nested list to read")
+    add("--encoding", type=_encoding, help="text encoding, such as cp1252 (default: detected)")
+
+    add = parser.add_argument_group("CSV and TSV").add_argument
+    add("--separator", type=_separator, metavar="CHAR", help="field delimiter (default: detected)")
+    add("--header", type=_names, metavar="A,B", help="column names, for a file without a header")
+    add(
+        "--decimal",
+        metavar="CHAR",
+        help="decimal separator, ',' or '.' (default: detected)",
+        **one_of([",", "."]),
+    )
+    add("--null", type=_words, default=(), metavar="A,B", help="cell values to import as null")
+    add(
+        "--dates",
+        help="order of day and month in dates such as 03/04/2024 (default: detected)",
+        **one_of(DATE_ORDERS),
+    )
 
 
 def _encoding(name: str) -> str:
     try:
         return codecs.lookup(name).name
     except LookupError:
-        raise argparse.ArgumentTypeError(f"no encoding {name!r}, such as windows-1252") from None
+        raise argparse.ArgumentTypeError(
+            f"unknown encoding {name!r}. Example: windows-1252"
+        ) from None
 
 
 def _separator(text: str) -> str:
     character = {"tab": "\t", "\\t": "\t"}.get(text, text)
     if len(character) != 1 or character in '"\r\n':
-        raise argparse.ArgumentTypeError(f"one character is wanted, or tab, not {text!r}")
+        raise argparse.ArgumentTypeError(
+            f"must be 'tab' or one character other than a quote or line break, got {text!r}"
+        )
     return character
 
 
@@ -88,7 +133,7 @@ def _words(text: str) -> list[str]:
 def _names(text: str) -> list[str]:
     names = _words(text)
     if "" in names or len(set(names)) != len(names):
-        raise argparse.ArgumentTypeError(f"different names are wanted, parted by commas: {text!r}")
+        raise argparse.ArgumentTypeError(f"must be unique names separated by commas, got {text!r}")
     return names
 
 
@@ -102,27 +147,28 @@ def run(options: argparse.Namespace) -> int:
         file = cast(io.BufferedReader, opened.enter_context(open_stream(options.file, "rb")))
         source = read(file, options.file, read_options, opened)
         if options.dry_run:
-            there = opened.enter_context(_there(options))
-            return importer.run(opened.enter_context(_rehearsal(there)), file, source, there)
-        return importer.run(opened.enter_context(open_database(options, make=True)), file, source)
+            target = opened.enter_context(_open_target(options))
+            return importer.run(
+                opened.enter_context(_scratch_database(target)), file, source, target
+            )
+        return importer.run(opened.enter_context(open_database(options, create=True)), file, source)
 
 
 class _Importer:
-    """Stores documents in their order. An error names the line. What came before it stays
-    stored."""
+    """Stores documents in file order. After an error, the documents before it remain stored."""
 
     def __init__(self, options: argparse.Namespace) -> None:
         if options.id_field is not None and options.auto_id:
             raise InputError("--id-field and --auto-id cannot be used together")
         self._plain = options.id_field is not None or options.auto_id
         if self._plain and not options.collection:
-            raise InputError("--collection is needed with --id-field and --auto-id")
-        if options.skip < 0:
-            raise InputError(f"--skip: {options.skip} is below 0")
+            raise InputError("--id-field and --auto-id require --collection")
+        check_minimum("--skip", options.skip, 0)
         self._options = options
-        self._collection: str | None = None  # that the lines name
-        self._id_kind: type | None = None  # a number among texts has lost its zeros, or is damage
-        self._read = options.skip  # documents of the file that are dealt with
+        self._collection: str | None = None  # the first collection that a record names
+        # Ids must have one type: a number among strings may have lost its leading zeros.
+        self._id_kind: type | None = None
+        self._read = options.skip  # the number of documents processed so far
         self._summary = Summary()
         self._normalizer = Normalizer(options.clean)
 
@@ -131,10 +177,10 @@ class _Importer:
         db: VelocityDB,
         file: io.BufferedReader,
         source: Source,
-        there: VelocityDB | None = None,
+        target: VelocityDB | None = None,
     ) -> int:
-        """there: the database that is meant, if db is for a rehearsal."""
-        self._there = there
+        """Import into `db`. In a dry run, `db` is a scratch database and `target` the real one."""
+        self._target_db = target
         self._progress = Progress("import")
         self._summary.unit = source.unit
         self._ids = None
@@ -145,7 +191,7 @@ class _Importer:
         except InputError:
             raise
         except BaseException:  # a full disk, Ctrl-C
-            say(f"velocity import: stopped {self._where_to_go_on()}")
+            say(f"velocity import: stopped {self._resume_hint()}")
             raise
         if self._ids:
             db.flush()
@@ -182,99 +228,95 @@ class _Importer:
                 self._store(db, batch)
                 batch.clear()
                 deep = isinstance(error, RecursionError)
-                self._refuse(position, InputError("nested too deeply") if deep else error)
+                self._reject(position, InputError("nested too deeply") if deep else error)
             if len(batch) == BATCH:
                 self._store(db, batch)
                 batch.clear()
                 self._progress.show(self._summary.documents)
         self._store(db, batch)
 
-    def _refuse(self, position: Position, error: Exception) -> None:
-        """Stop at a document that cannot be taken, or leave it out, as the user wants."""
+    def _reject(self, position: Position, error: Exception) -> None:
+        """Stop at an invalid document or skip it, according to --on-error."""
         if self._options.on_error == "stop":
-            raise InputError(f"{position}: {error} {self._where_to_go_on()}") from None
+            raise InputError(f"{position}: {error} {self._resume_hint()}") from None
         self._summary.errors += 1
         if isinstance(error, DamageError):
-            self._summary.damaged = str(position)
+            self._summary.corrupt_at = str(position)
         if self._summary.errors <= ERRORS_SHOWN:
             say(f"velocity import: {position}: {error}")
 
-    def _where_to_go_on(self) -> str:
+    def _resume_hint(self) -> str:
         done = f"({self._summary.documents} documents imported)"
-        return f"{done}; go on with --skip {self._read}" if self._read else done
+        return f"{done}. Resume with --skip {self._read}" if self._read else done
 
     def _document(self, position: Position, value: Any, wrappers: Wrappers) -> InputDocument:
         if isinstance(value, InputError):
             raise value
         if not isinstance(value, dict):
-            raise InputError(f"an object is wanted, not {type(value).__name__}")
+            raise InputError(f"a document must be an object, got {type(value).__name__}")
         if self._plain:
             fields = self._normalizer.checked(position, _fields(value, wrappers))
             if self._options.auto_id:
-                made = self._ids.id(position.number) if self._ids else str(position.number)
+                new_id = self._ids.id(position.number) if self._ids else str(position.number)
                 self._summary.hidden_ids |= "_id" in fields
             else:
-                made = self._id(value, fields)
-            return InputDocument(position, self._options.collection, made, fields, 0)
+                new_id = self._id(value, fields)
+            return InputDocument(position, self._options.collection, new_id, fields, 0)
         id, plain = value.get("id"), value.get("fields")
         if not isinstance(id, str) or not isinstance(plain, dict):
-            there = ", ".join(map(repr, list(value)[:10]))
+            names = f" with one of {_field_list(value)}," if value else ""
+            raise InputError(f"no id field given. Use --id-field{names} or --auto-id")
+        if not RECORD_KEYS.issuperset(value):
+            extra = next(name for name in value if name not in RECORD_KEYS)
             raise InputError(
-                f'"id" and "fields" are wanted, or use --id-field or --auto-id (there is {there})'
-            )
-        if not LINE.issuperset(value):
-            extra = next(name for name in value if name not in LINE)
-            raise InputError(
-                f"{extra!r} is no part of an exported line and would be lost: "
-                "with --id-field id all of the line is the document"
+                f"unexpected key {extra!r} in an export record. "
+                "Use --id-field id to import the entire object as a document"
             )
         collection = self._target(value.get("collection"))
         expiry = _expiry(value.get("expires"))
         return InputDocument(position, collection, id, _fields(plain, WRAPPERS), expiry)
 
     def _target(self, named: Any) -> str:
-        """The collection of a line, which may name one or not."""
+        """Return the target collection of a record that names the collection `named`, or None."""
         if named is not None and not isinstance(named, str):
-            raise InputError(f"collection: a text is wanted, not {named!r}")
+            raise InputError(f"collection must be a string, got {named!r:.80}")
         requested: str | None = self._options.collection
         if requested is None:
             if named is None:
-                raise InputError("names no collection: use --collection")
+                raise InputError("the record has no collection. Use --collection")
             return named
         self._collection = self._collection or named
         if named and named != self._collection:
             raise InputError(
                 f"--collection {requested} would mix documents of {self._collection!r} and "
-                f"{named!r}: export them one by one, or import without --collection"
+                f"{named!r}. Export them separately, or import without --collection"
             )
         return requested
 
     def _id(self, plain: dict[str, Any], fields: dict[str, Any]) -> str:
         name = self._options.id_field
         if name not in fields:
-            alike = [each for each in fields if each.lower() == name.lower()]
-            if len(alike) != 1:
-                there = ", ".join(map(repr, list(fields)[:10]))
-                lists = "".join(f"; --table {each} reads that list" for each in lists_in(plain)[:1])
-                raise InputError(f"there is no field {name!r}, but {there or 'none'}{lists}")
-            name = alike[0]
+            matches = [each for each in fields if each.lower() == name.lower()]
+            if len(matches) != 1:
+                raise InputError(_missing_id_field(name, plain))
+            name = matches[0]
         id, kind = fields[name], type(plain[name])
-        if kind is float and id.is_integer():  # as spreadsheets write whole numbers
+        if kind is float and id.is_integer():  # spreadsheets store integers as floats
             id, kind = int(id), int
         if type(id) not in (str, int):
-            raise InputError(f"field {name!r} is neither a text nor a whole number: {id!r}")
+            raise InputError(f"id field {name!r} must be a string or an integer, got {id!r:.80}")
         if kind is int or (kind is str and not _OBJECT_ID.fullmatch(id)):
             self._id_kind = self._id_kind or kind
             if kind is not self._id_kind:
-                other = "a text" if kind is int else "a number"
+                other = "a string" if kind is int else "an integer"
                 raise InputError(
-                    f"field {name!r} is {id!r}, and {other} in the lines before it: make all of "
-                    f"them texts, as with jq -c '.{name} |= tostring'"
+                    f"id field {name!r} must be {other}, as in earlier documents, got {id!r}. "
+                    f"Convert all ids to strings, for example with jq -c '.{name} |= tostring'"
                 )
         return str(id)
 
     def _store(self, db: VelocityDB, batch: list[InputDocument]) -> None:
-        """Store a batch. If one document cannot be stored, those before it are."""
+        """Store a batch. If a document is rejected, those before it are still stored."""
         now = (datetime.now(timezone.utc) - _EPOCH) // timedelta(microseconds=1) * 1000
         live = [each for each in batch if not each.expiry or each.expiry > now]
         try:
@@ -284,10 +326,10 @@ class _Importer:
             raise
         except VelocityError as error:
             if len(batch) > 1:
-                for each in batch:  # to find the one that it is about
+                for each in batch:  # retry one by one to find the invalid document
                     self._store(db, [each])
                 return
-            self._refuse(batch[0].position, error)
+            self._reject(batch[0].position, error)
         if batch:
             self._read = batch[-1].position.number
 
@@ -306,17 +348,17 @@ class _Importer:
                 if document is not None
             }
 
-        there = stamps(db)
-        if self._there:
-            there = {**stamps(self._there), **there}
+        existing = stamps(db)
+        if self._target_db:
+            existing = {**stamps(self._target_db), **existing}
         if self._options.insert_only:
-            batch = self._summary.new(batch, there)
-            there = {}
+            batch = self._summary.new(batch, existing)
+            existing = {}
         db._backend.apply(
             ("restore", handles[each.collection], each.id, each.fields, each.expiry, None)
             for each in batch
         )
-        self._summary.count(batch, there)
+        self._summary.count(batch, existing)
         if not self._summary.first_stamp:
             stored = {(each.collection, each.id) for each in batch}
             self._summary.first_stamp = min(
@@ -325,42 +367,60 @@ class _Importer:
 
 
 @contextmanager
-def _there(options: argparse.Namespace) -> Iterator[VelocityDB | None]:
-    """The database that is meant, to read it; None if there is none yet."""
+def _open_target(options: argparse.Namespace) -> Iterator[VelocityDB | None]:
+    """Open the target database read-only. Yield None if it does not exist yet."""
     if options.connect or os.path.exists(os.path.join(data_dir(options), MANIFEST)):
-        with open_database(options, reads=True) as there:
-            yield there
+        with open_database(options, read_only=True) as target:
+            yield target
     else:
         yield None
 
 
 @contextmanager
-def _rehearsal(there: VelocityDB | None) -> Iterator[VelocityDB]:
-    """A database with the collections of the one that is meant, without their documents. It is gone
-    afterwards, and on disk meanwhile, for a file may be larger than memory."""
+def _scratch_database(target: VelocityDB | None) -> Iterator[VelocityDB]:
+    """Create a temporary database with empty copies of the target's collections.
+
+    It is on disk because the file may be larger than memory.
+    """
     with (
         TemporaryDirectory() as directory,
         VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db,
     ):
-        for like in map(there.collection, there) if there else ():
-            db.create_collection(like.name, like.schema, consistency=like.consistency)
+        for original in map(target.collection, target) if target else ():
+            db.create_collection(original.name, original.schema, consistency=original.consistency)
         yield db
 
 
+def _field_list(fields: dict[str, Any]) -> str:
+    names = [*map(repr, list(fields)[:FIELDS_SHOWN])]
+    return ", ".join([*names, "..."] if len(fields) > FIELDS_SHOWN else names)
+
+
+def _missing_id_field(name: str, fields: dict[str, Any]) -> str:
+    """Describe a document that lacks the field of --id-field."""
+    message = f"id field {name!r} not found"
+    if suggestion := did_you_mean(name, fields):
+        return message + suggestion
+    message += f". The document's fields are: {_field_list(fields) or 'none'}"
+    if lists := lists_in(fields):
+        message += f". Use --table {lists[0]} to import that list"
+    return message
+
+
 def _expiry(expires: Any) -> int:
-    """ns since 1970; 0 for None. As text (export) or as any time (scan --meta)."""
+    """Convert a string (export) or a $time (scan --meta) to ns since 1970, and None to 0."""
     if expires is None:
         return 0
     try:
         time = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
         ns = (time - _EPOCH) // timedelta(microseconds=1) * 1000
     except (TypeError, ValueError, InputError):
-        raise InputError(f"expires: {expires!r} is no RFC 3339 time") from None
+        raise InputError(f"expires must be an RFC 3339 datetime, got {expires!r:.80}") from None
     if ns >= 1 << 63:
-        raise InputError(f"expires: {expires!r} is too far ahead")
+        raise InputError(f"expires must be no later than 2262-04-11, got {expires!r}")
     return max(ns, 1)
 
 
 def _fields(plain: dict[str, Any], wrappers: Wrappers) -> dict[str, Any]:
-    """The fields of a line; the document itself is never a wrapper."""
+    """Unwrap a document's values. The document itself is never a wrapper."""
     return {name: from_plain(value, wrappers) for name, value in plain.items()}

@@ -41,9 +41,9 @@ class Normalizer:
         if not self._count:
             return []
         return [
-            f"{self._count} fields have texts with spaces around them, no-break spaces or accents "
-            "beside their letters, which a search for the usual spelling does not find; --clean "
-            f"mends them (first: {self._first})"
+            f"{self._count} fields contain surrounding spaces, no-break spaces or combining "
+            "accents, so queries for the usual spelling will not match them "
+            f"(first: {self._first}). Use --clean to normalize them"
         ]
 
 

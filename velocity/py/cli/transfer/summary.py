@@ -41,7 +41,7 @@ class Summary:
         self.first_stamp = 0  # commit timestamp of the first document that was stored
         self.documents = self.repeated = self.replaced = self.skipped_existing = self.expired = 0
         self.errors = 0  # lines skipped because of --on-error skip
-        self.damaged = ""  # the position after which the file could not be read
+        self.corrupt_at = ""  # the position after which the file could not be read
         self.hidden_ids = False
         self.unit = "line"
         self._first_repeated = ""
@@ -61,7 +61,7 @@ class Summary:
     def new(
         self, batch: list[InputDocument], existing: dict[tuple[str, str], int]
     ) -> list[InputDocument]:
-        """Return the documents whose IDs are free, for --insert-only, and count the others."""
+        """Return the documents whose ids are free, for --insert-only, and count the others."""
         free = []
         for each in batch:
             key = each.collection, each.id
@@ -84,27 +84,29 @@ class Summary:
     def notes(self, insert_only: bool) -> list[str]:
         notes = []
         if self.repeated:
-            lines = self.documents + self.repeated
-            what = "were left out for" if insert_only else "took the place of"
+            total = self.documents + self.repeated
+            kept = "first" if insert_only else "last"
             notes.append(
-                f"{lines} {self.unit}s are {self.documents} documents: {self.repeated} {what} "
-                f"an earlier one with the same id (first: {self._first_repeated})"
+                f"{self.repeated} of {total} {self.unit}s repeat an earlier id "
+                f"(first: {self._first_repeated}). The {kept} document with each id was kept"
             )
         if self.replaced:
-            notes.append(f"{self.replaced} replaced documents that the database had")
+            notes.append(f"existing documents replaced: {self.replaced}")
         if self.skipped_existing:
-            notes.append(
-                f"{self.skipped_existing} were left out: the database has documents with their ids"
-            )
+            notes.append(f"documents skipped because their id exists: {self.skipped_existing}")
         if self.expired:
-            notes.append(f"{self.expired} were left out, since they have expired")
+            notes.append(f"expired documents skipped: {self.expired}")
         if self.hidden_ids:
             notes.append(
-                "queries do not reach the field '_id', which means a document's id: "
-                "--id-field _id makes it the id"
+                "the imported field '_id' cannot be queried, because '_id' in a query refers to "
+                "the document's id. Use --id-field _id to make it the id"
             )
         if self.errors:
-            notes.append(f"{self.errors} could not be taken and were left out")
-        if self.damaged:
-            notes.append(f"nothing behind {self.damaged} could be read: mend it and import again")
+            notes.append(
+                f"invalid documents were skipped: {self.errors} could not be taken from the input"
+            )
+        if self.corrupt_at:
+            notes.append(
+                f"the file is unreadable after {self.corrupt_at}. Repair it and import it again"
+            )
         return notes

@@ -1,0 +1,133 @@
+"""--help is complete, and its examples work."""
+
+from __future__ import annotations
+
+import argparse
+import io
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+import velocity
+from velocity.py.cli import main
+from velocity.py.cli.common.groups import GROUPS
+from velocity.py.cli.program import make_parser
+
+PROGRAM = make_parser()
+COMMANDS = {
+    parser.prog: parser
+    for command in PROGRAM.visible_commands.values()
+    for parser in (command, *command.visible_commands.values())
+}
+EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
+LOCAL_EXAMPLES = [e for e in EXAMPLES if "--connect" not in e and "velocity serve" not in e]
+
+HIDDEN_FOR_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
+HIDDEN = {
+    "velocity verify": HIDDEN_FOR_FILES,
+    "velocity restore": HIDDEN_FOR_FILES,
+    "velocity top": {"--every"},
+}
+
+
+def arguments_of(example):
+    program, *arguments = shlex.split(example.partition(" > ")[0])
+    assert program == "velocity"
+    return arguments
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_argument_has_help_with_its_default(name):
+    hidden = set()
+    for action in COMMANDS[name].arguments:
+        assert action.help, action.dest
+        if action.help == argparse.SUPPRESS:
+            hidden.update(action.option_strings)
+        elif action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
+            assert "(default: " in action.help, action.dest
+    assert hidden == HIDDEN.get(name, set())
+    assert [option for option in hidden if option in COMMANDS[name].format_help()] == []
+
+
+def test_every_command_is_listed_in_one_group():
+    grouped = [name for names in GROUPS.values() for name in names]
+    assert sorted(grouped) == sorted(PROGRAM.visible_commands)
+    listing = PROGRAM.format_help().partition("commands:")[2].partition("Run '")[0]
+    expected = [word for title, names in GROUPS.items() for word in (title, *names)]
+    assert [
+        line.strip(" :").split("  ")[0] for line in listing.splitlines()[1:] if line.strip()
+    ] == (expected)
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_shows_an_example(name):
+    parser = COMMANDS[name]
+    assert parser.examples
+    for example in parser.examples:
+        assert example.startswith(f"{name} ")
+        assert example in parser.format_help()
+
+
+@pytest.mark.parametrize("example", EXAMPLES)
+def test_every_example_parses(example):
+    assert callable(PROGRAM.parse_args(arguments_of(example)).run)
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    """A working directory with the database and the CSV file that the examples use."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
+    with velocity.open("shop") as db:
+        db.create_collection("users").put("ada", {"age": 36, "city": "Oslo"})
+    Path("people.csv").write_text("email,age\nada@example.com,36\n")
+
+
+# Files that an example reads, and the examples that write them.
+WRITERS = {
+    "full.vdb": "velocity backup -d shop full.vdb",
+    "incremental.vdb": "velocity backup -d shop incremental.vdb --since full.vdb",
+    "shop.jsonl.gz": "velocity export -d shop --schemas -o shop.jsonl.gz",
+    "before.json": "velocity bench --documents 1000 --save before.json",
+}
+
+
+@pytest.mark.unsampled
+@pytest.mark.parametrize("example", LOCAL_EXAMPLES)
+def test_examples_without_a_server_run(example, shop, monkeypatch):
+    if "simulate" in example:
+        pytest.importorskip("pysyncobj")
+    if "init-certs" in example and shutil.which("openssl") is None:
+        pytest.skip("needs openssl")
+    monkeypatch.setattr(sys, "stdin", io.StringIO("count users\n"))  # for the shell
+    for file, writer in WRITERS.items():
+        if file in example and writer != example:
+            assert writer in EXAMPLES
+            assert main(arguments_of(writer)) == 0
+    assert main(arguments_of(example)) == 0
+
+
+@pytest.mark.parametrize(
+    ("line", "command"), [("help find", "find"), ("help query", "aggregate"), ("get -h", "get")]
+)
+def test_the_shell_shows_the_help_of_a_command(line, command, shop, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "stdin", io.StringIO(line))
+    assert main(["shell", "-d", "shop"]) == 0
+    assert capsys.readouterr().out == PROGRAM.commands[command].format_help()
+
+
+def test_the_shell_lists_only_its_own_commands(shop, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "stdin", io.StringIO("help"))
+    assert main(["shell", "-d", "shop"]) == 0
+    listed = {line.split()[0] for line in capsys.readouterr().out.splitlines() if line}
+    assert {"Data:", "find", "aggregate", "status"} <= listed
+    assert not {"Tools:", "bench", "shell", "query"} & listed
+
+
+@pytest.mark.parametrize("command", [["verify"], ["restore", "full.vdb"]])
+def test_connect_is_rejected_by_commands_that_work_on_files(command, shop, capsys):
+    assert main([*command, "--connect", "unix:socket"]) == 2
+    assert "does not support --connect" in capsys.readouterr().err

@@ -1,0 +1,28 @@
+"""The groups in which `velocity --help` and the shell list the commands."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from velocity.py.cli.common.arguments import Parser
+
+GROUPS = {
+    "Data": ("get", "put", "delete", "scan", "find", "count", "aggregate", "collections", "drop"),
+    "Import and export": ("import", "export"),
+    "Administration": (
+        "status", "stats", "top", "compact", "verify", "backup", "restore", "repair",
+    ),
+    "Server and cluster": ("serve", "cluster"),
+    "Tools": ("shell", "completion", "bench", "demo", "simulate"),
+}  # fmt: skip
+
+
+def command_list(commands: Mapping[str, Parser]) -> str:
+    """Format the commands and their summaries, group by group."""
+    width = max(map(len, commands))
+    groups = []
+    for title, names in GROUPS.items():
+        lines = [f"  {n:{width}}  {commands[n].summary}" for n in names if n in commands]
+        if lines:
+            groups.append("\n".join([f"{title}:", *lines]))
+    return "\n\n".join(groups)
