@@ -56,7 +56,7 @@ def test_labels_in_a_browser(page, tmp_path):
     with Browser(tmp_path / "browser") as browser:
         browser.call("Page.navigate", url=f"{page.url}#users")
         browser.until("document.querySelector('#documents strong')?.textContent === 'a'")
-        for filter, method in (({"_id": "a"}, "Lookup by id"), ({"n": 1}, "Full collection scan")):
+        for filter, method in (({"_id": "a"}, "Id lookup"), ({"n": 1}, "Full collection scan")):
             plan = browser.ask(
                 f"byId('filter').value = {json.dumps(json.dumps(filter))};"
                 "find().then(() => byId('plan').textContent)"

@@ -174,7 +174,7 @@ function drawCollections(collections) {
 
 function describePlan(plan) {
   const method = plan.index?.length ? `Index scan on ${plan.index.join(" and ")}` :
-    plan.plan === "id" ? "Lookup by id" : "Full collection scan";
+    plan.plan === "id" ? "Id lookup" : "Full collection scan";
   return `${method}${plan.why ? ` (${plan.why})` : ""}. ` +
     `Documents examined: ${count(plan.documents_examined)}. Keys examined: ${count(plan.keys_examined)}.`;
 }
