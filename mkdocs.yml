@@ -40,9 +40,11 @@ plugins:
         python:
           paths: [.]
           options:
-            extensions: [tools/site/docstrings.py]
+            allow_inspection: false  # the core is documented by its .pyi stubs
+            extensions: [dataclasses, tools/site/docstrings.py]
             docstring_style: google
-            filters: ["!^_"]
+            docstring_section_style: list
+            filters: ["!^_", "!^(from_dataclass|whole|trouble)$"]  # private names and aliases
             group_by_category: false
             show_labels: false
             show_overloads: false

@@ -1,12 +1,12 @@
-"""VelocityDB: an embeddable document database. Documents are dicts with an id.
+"""VelocityDB: an embeddable document database with MongoDB's query language.
 
-Open a directory, or nothing for a database in memory, and make a collection:
+Open a database, in memory or in a data directory, and create a collection:
 
     >>> import velocity
-    >>> db = velocity.open()  # velocity.open("data/")
+    >>> db = velocity.open()  # or velocity.open("data/")
     >>> users = db.create_collection("users", if_not_exists=True)
 
-Store, read, change, delete:
+A document is a dict that is stored under a string id. Write, read, update and delete by id:
 
     >>> version = users.put("ada", {"name": "Ada", "age": 36})
     >>> users["ada"]["age"]
@@ -15,21 +15,24 @@ Store, read, change, delete:
     >>> users.delete("bob")
     False
 
-Ask, with filters as MongoDB has them:
+Query with a filter:
 
     >>> [user["name"] for user in users.find({"age": {"$gte": 18}}, sort="-age", limit=10)]
     ['Ada']
 
-Change what depends on what is there, as one step:
+Use a transaction to make several reads and writes atomic:
 
     >>> with db.transaction() as tx:
     ...     ada = tx.get("users", "ada")
-    ...     version = tx.update("users", "ada", {"next": ada["age"] + 1})
+    ...     version = tx.update("users", "ada", {"next_age": ada["age"] + 1})
     >>> db.close()
 
-help(velocity.Collection) has all that a collection can do, help(velocity.VelocityDB) what a
-database can, and help(velocity.Config) the settings. Every error is a velocity.VelocityError.
-velocity.aio has the same for asyncio. In a shell: velocity --help.
+See help(velocity.Collection) and help(velocity.VelocityDB) for all methods, and
+help(velocity.Config) for the settings. velocity.aio provides the same API for asyncio. For the
+command line, run `velocity --help`.
+
+Database errors are subclasses of velocity.VelocityError. Some programming errors raise built-in
+exceptions instead, such as TypeError for an argument of the wrong type.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -41,7 +44,7 @@ except ModuleNotFoundError as error:  # the source tree, not yet built
     if error.name not in ("velocity._core.document", "velocity._core.engine"):
         raise
     raise ImportError(
-        "velocity: the core is not built in this source tree; run `make build`, "
+        "velocity: the core is not built in this source tree. Run `make build`, "
         "or import from another directory to use the installed package"
     ) from error
 from velocity._core.errors import (
@@ -66,7 +69,8 @@ from velocity._core.errors import (
 )
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
-from velocity.py.api.database import VelocityDB, open
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.open import open
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.create import BackupReport
 from velocity.py.backup.repair import repair

@@ -1,4 +1,4 @@
-"""asyncio: `await velocity.aio.open(...)` has the methods of VelocityDB as coroutines."""
+"""The asyncio API. `await velocity.aio.open(...)` returns a database with coroutine methods."""
 
 from velocity.py.aio.database import (
     AsyncCollection,

@@ -1,4 +1,4 @@
-"""Everything that the author of a storage backend needs. See docs/guides/storage-backends.md."""
+"""The interfaces for writing a storage backend. See docs/guides/storage-backends.md."""
 
 from velocity._core.engine import make_documents
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported

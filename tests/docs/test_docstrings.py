@@ -1,27 +1,241 @@
-"""What `help` shows: it begins with how to use a thing, and its examples are right."""
+"""The public API is documented: in `help`, in editors and in the API reference.
+
+Editors read the source or its .pyi stub without running it, so most tests here do the same.
+"""
 
 from __future__ import annotations
 
+import ast
 import doctest
 import importlib
+import inspect
+import pkgutil
 import pydoc
+import re
+from collections.abc import Iterator
+from functools import cache
+from typing import NamedTuple
 
 import pytest
 
 import velocity
+from support.manual import ROOT
+from velocity.py.runtime.aliases import ALIASES
+
+MODULES = ("velocity", "velocity.aio", "velocity.backend", "velocity.colonyos")
+# Classes that are not exported, but that public methods return.
+RETURNED = (
+    "velocity.py.aio.cluster.AsyncCluster",
+    "velocity.py.aio.typed.AsyncTypedCollection",
+    "velocity.py.api.cluster.Cluster",
+    "velocity.py.api.memoize.CacheInfo",
+    "velocity.py.api.memoize.Memoized",
+    "velocity.py.api.typed.TypedCollection",
+    "velocity.py.api.typed.TypedResult",
+    "velocity.py.monitoring.metrics.Metrics",
+    "velocity.py.server.serving.Server",
+)
+PUBLIC = [
+    *(f"{module}.{name}" for module in MODULES for name in importlib.import_module(module).__all__),
+    *RETURNED,
+]
+REFERENCE = "\n".join(
+    page.read_text(encoding="utf-8") for page in sorted((ROOT / "docs/reference/api").glob("*.md"))
+)
+ENTRIES = re.findall(r"^::: (\S+)$", REFERENCE, re.MULTILINE)
+
+
+class Definition(NamedTuple):
+    node: ast.stmt
+    docstring: str | None
+
+
+def definitions(body: list[ast.stmt]) -> dict[str, Definition]:
+    """Return the classes, functions and assignments of a module or a class, by name."""
+    found: dict[str, Definition] = {}
+    for node, following in zip(body, [*body[1:], None]):
+        if isinstance(node, (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)):
+            if node.name not in found or not found[node.name].docstring:  # overloads and setters
+                found[node.name] = Definition(node, ast.get_docstring(node))
+        elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
+            text = getattr(following.value, "value", 0) if isinstance(following, ast.Expr) else 0
+            found[node.targets[0].id] = Definition(node, text if isinstance(text, str) else None)
+    return found
+
+
+@cache
+def source_of(module: str) -> ast.Module:
+    path = ROOT / module.replace(".", "/")
+    candidates = path.with_suffix(".pyi"), path.with_suffix(".py"), path / "__init__.py"
+    return ast.parse(next(each for each in candidates if each.exists()).read_text(encoding="utf-8"))
+
+
+def resolve(module: str, name: str) -> Definition | None:
+    """Follow imports to the definition of a name, as an editor does."""
+    body = source_of(module).body
+    if found := definitions(body).get(name):
+        return found
+    for node in body:
+        if isinstance(node, ast.ImportFrom) and node.module.startswith("velocity"):
+            for alias in node.names:
+                if alias.name == "*" or (alias.asname or alias.name) == name:
+                    return resolve(node.module, name if alias.name == "*" else alias.name)
+    return None
+
+
+def members(cls: type) -> dict[str, Definition]:
+    """Return the public methods and properties. An undocumented override inherits a docstring."""
+    found: dict[str, Definition] = {}
+    for base in cls.__mro__:
+        is_ours = base.__module__.startswith("velocity.")
+        declared = resolve(base.__module__, base.__name__) if is_ours else None
+        for name, member in definitions(declared.node.body if declared else []).items():
+            if name.startswith("_") or name == "from_dataclass":
+                continue
+            if isinstance(member.node, ast.Assign):
+                if not inspect.isroutine(getattr(base, name, None)):
+                    continue  # a constant or an enum member
+                if isinstance(member.node.value, ast.Name) and member.docstring:  # check its Args
+                    member = resolve(base.__module__, member.node.value.id) or member
+            if name not in found or not found[name].docstring:
+                found[name] = member
+    return found
+
+
+def surface(path: str) -> Iterator[tuple[str, Definition | None]]:
+    """Yield a public class or function, and the members of a class."""
+    module, _, name = path.rpartition(".")
+    yield name, resolve(module, name)
+    thing = pkgutil.resolve_name(path)
+    if inspect.isclass(thing):
+        yield from ((f"{name}.{each}", member) for each, member in members(thing).items())
+
+
+def parameters(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
+    args = function.args
+    every = [*args.posonlyargs, *args.args, args.vararg, *args.kwonlyargs, args.kwarg]
+    return [each.arg for each in every if each and each.arg not in ("self", "cls")]
+
+
+def documented_arguments(docstring: str) -> list[str] | None:
+    """Return the names in the `Args:` section, or None if there is no such section."""
+    section = re.search(r"^Args:\n((?:(?: .*)?(?:\n|$))*)", docstring, re.MULTILINE)
+    return section and re.findall(r"^ {4}\*{0,2}(\w+):", section[1], re.MULTILINE)
+
+
+def problem_of(definition: Definition | None) -> str | None:
+    if definition is None or not definition.docstring:
+        return "no docstring"
+    node, docstring = definition
+    documented = documented_arguments(docstring)
+    if isinstance(node, ast.ClassDef):
+        constructor = definitions(node.body).get("__init__")
+        if documented is None or constructor is None:
+            return None  # a record, or a class that users do not instantiate
+        node = constructor.node
+    elif isinstance(node, ast.Assign):
+        return None
+    elif documented is None and re.search(rf"`\w+\.{node.name}`", docstring):
+        return None  # refers to the method of the same name that documents the arguments
+    elif any(ast.unparse(each).endswith(".setter") for each in node.decorator_list):
+        return None
+    if sorted(documented or []) != sorted(parameters(node)):
+        return f"Args has {documented}, but the parameters are {parameters(node)}"
+    return None
+
+
+def is_constant(path: str) -> bool:
+    return not callable(pkgutil.resolve_name(path))
+
+
+@pytest.mark.parametrize("path", [path for path in PUBLIC if not is_constant(path)])
+def test_editors_see_a_docstring_with_the_right_arguments(path):
+    problems = {name: problem_of(definition) for name, definition in surface(path)}
+    assert {name: problem for name, problem in problems.items() if problem} == {}
 
 
 @pytest.mark.parametrize(
-    "name", ["velocity", "velocity.py.api.collection", "velocity.py.schema.definition"]
+    ("source", "problem"),
+    [
+        ("def f(a): ...", "no docstring"),
+        ("f = wraps(g)", "no docstring"),
+        ('def f(a): "Do it."', "Args has None"),
+        ('def f(a): "See `Other.g`."', "Args has None"),
+        ('def f(a, b): "Do it.\\n\\nArgs:\\n    a: One."', "Args has ['a']"),
+        (
+            'class f:\n "It.\\n\\nArgs:\\n    b: One."\n def __init__(self, a): ...',
+            "Args has ['b']",
+        ),
+    ],
 )
-def test_examples_are_right(name):
-    module = importlib.import_module(name)
-    result = doctest.testmod(module)
+def test_faulty_docstrings_are_detected(source, problem):
+    assert problem_of(definitions(ast.parse(source).body)["f"]).startswith(problem)
+
+
+def test_wrapped_inherited_and_compiled_members_are_checked():
+    assert {"get", "memoize", "cluster"} <= set(members(velocity.aio.AsyncVelocityDB))
+    assert "find" in members(velocity.backend.CollectionHandle)
+    assert "version" in members(velocity.Document)
+
+
+def test_reference_covers_every_public_name():
+    def is_covered(path):
+        return path in ENTRIES or (is_constant(path) and f"`{path.split('.')[-1]}`" in REFERENCE)
+
+    assert [path for path in PUBLIC if not is_covered(path)] == []
+
+
+def test_reference_has_only_public_names_once_each():
+    assert [path for path in ENTRIES if path not in PUBLIC or ENTRIES.count(path) > 1] == []
+
+
+def test_reference_hides_aliases():
+    [hidden] = re.findall(r'"!\^\((.*)\)\$"', (ROOT / "mkdocs.yml").read_text(encoding="utf-8"))
+    assert set(hidden.split("|")) == {"from_dataclass", ALIASES["full"], ALIASES["error"]}
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "velocity",
+        "velocity.py.api.collection",
+        "velocity.py.api.memoize",
+        "velocity.py.api.open",
+        "velocity.py.api.transaction",
+        "velocity.py.api.typed",
+        "velocity.py.schema.definition",
+    ],
+)
+def test_examples_are_correct(name):
+    result = doctest.testmod(importlib.import_module(name))
     assert result.attempted >= 1 and result.failed == 0
 
 
-def test_help_begins_with_how_to_use_it():
-    said = pydoc.render_doc(velocity, renderer=pydoc.plaintext).splitlines()
-    assert any("velocity.open()" in line for line in said[:12])
+def test_package_help_starts_with_an_example():
+    lines = pydoc.render_doc(velocity, renderer=pydoc.plaintext).splitlines()
+    assert any("velocity.open()" in line for line in lines[:12])
     for name in ("velocity.Collection", "velocity.VelocityDB", "velocity.Config"):
-        assert any(f"help({name})" in line for line in said[:45])
+        assert any(f"help({name})" in line for line in lines[:45])
+
+
+@pytest.mark.parametrize(
+    ("function", "result"),
+    [
+        (velocity.open, "VelocityDB"),
+        (velocity.aio.open, "Awaitable[AsyncVelocityDB]"),
+        (velocity.aio.connect, "Awaitable[AsyncVelocityDB]"),
+    ],
+)
+def test_help_shows_what_opening_returns(function, result):
+    text = pydoc.render_doc(function, renderer=pydoc.plaintext)
+    assert f"-> {result}" in text.replace("'", "")
+
+
+def test_open_has_the_parameters_of_config_and_passes_on_each():
+    settings = inspect.signature(velocity.Config).parameters
+    assert list(inspect.signature(velocity.open).parameters.values()) == list(settings.values())
+    body = resolve("velocity", "open").node.body
+    [call] = [node.value for node in body if isinstance(node, ast.Assign)]
+    passed = [ast.unparse(each) for each in (*call.args, *call.keywords)]
+    keywords = [f"{name}={name}" for name in list(settings)[1:-1]]
+    assert passed == ["data_dir", *keywords, "**unknown"]

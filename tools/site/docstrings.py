@@ -1,4 +1,4 @@
-"""Docstrings as Markdown: what they say of parameters, `name: text`, becomes a list."""
+"""A Griffe extension that prepares the signatures shown in the API reference."""
 
 from __future__ import annotations
 
@@ -7,41 +7,81 @@ from typing import Any
 
 import griffe
 
-NAMED = re.compile(r"(?:(?<=[.;] )|^)(\w+)(?=:\s)", re.MULTILINE)
+# Dataclasses whose constructors have a parameter with an old name (runtime/aliases.py).
+ALIASED_FIELDS = {"BackupReport", "Member"}
+# The wrappers in velocity/py/aio that change the return type of the wrapped function.
+RETURNS = {
+    "lists": "list",
+    "scans": "AsyncIterator",
+    "watches": "AsyncWatch",
+    "_opens": "Awaitable[AsyncVelocityDB]",
+}
+SENTINELS = {"_BY_DIRECTORY", "REQUIRED"}
+SEE = re.compile(r"(?<=See )`((?:Collection|Transaction|VelocityDB)\.\w+)`")
 
 
-def as_markdown(text: str, names: set[str]) -> str:
-    """names: of parameters or attributes, those that begin a sentence."""
-    if ">>>" in text:
-        return text
-    text = re.sub(r"\s*\b(?=Raises\s+\w+Error)", "\n\n", text)
-    parts = NAMED.split(text)  # between texts every second is a name
-    said = [parts[0].rstrip()]
-    listed = False
-    for name, rest in zip(parts[1::2], parts[2::2]):
-        if name not in names:
-            said[-1] += f" {name}{rest.rstrip()}"
-            continue
-        item = re.sub(r"\n +", "\n", rest.rstrip())
-        said.append(("" if listed else "\n") + f"- `{name}`{item}")
-        listed = True
-    return "\n".join(said)
+def has_public_constructor(cls: griffe.Class) -> bool:
+    """Whether users create instances. Otherwise they get them from a method."""
+    if "dataclass" in cls.labels:
+        return cls.name not in ALIASED_FIELDS
+    return cls.docstring is not None and "Args:" in cls.docstring.value
 
 
-class Docstrings(griffe.Extension):
+def hide_sentinels(function: griffe.Function) -> None:
+    """Show `...` for a default that only marks the argument as omitted."""
+    for parameter in function.parameters:
+        if str(parameter.default) in SENTINELS:
+            parameter.default = "..."
+
+
+def wrapped_function(attribute: griffe.Attribute) -> griffe.Function | None:
+    """Return a function for `name = wrapper(function)` or `name = function`, otherwise None."""
+    value, wrapper = attribute.value, None
+    if isinstance(value, griffe.ExprCall) and value.arguments:
+        wrapper, value = str(value.function), value.arguments[0]
+    if not isinstance(value, (griffe.ExprName, griffe.ExprAttribute)):
+        return None
+    try:
+        source = attribute.module[str(value).replace("[T]", "")]
+        source = source.final_target if source.is_alias else source
+    except (KeyError, griffe.AliasResolutionError):  # defined outside the package
+        return None
+    if isinstance(source, griffe.Attribute) and source is not attribute:
+        source = wrapped_function(source)
+    if not isinstance(source, griffe.Function):
+        return None
+    parameters = list(source.parameters)
+    if wrapper == "_by_name":
+        kind = griffe.ParameterKind.positional_or_keyword
+        parameters.insert(1, griffe.Parameter("collection", annotation="str", kind=kind))
+    return griffe.Function(
+        attribute.name,
+        parameters=griffe.Parameters(*parameters),
+        returns=RETURNS.get(wrapper or "", source.returns),
+        docstring=attribute.docstring if wrapper else source.docstring,
+        lineno=attribute.lineno,
+        endlineno=attribute.endlineno,
+        parent=attribute.parent,
+    )
+
+
+class Signatures(griffe.Extension):
+    """Shows wrapped methods as functions, and hides constructors that users do not call."""
+
     def on_package(self, *, pkg: griffe.Module, **_: Any) -> None:
         self.visit(pkg)
 
-    def visit(self, thing: griffe.Module | griffe.Class) -> None:
-        made = thing.members.get("__init__")
-        if made and made.docstring and made.docstring.value.startswith("Initialize self."):
-            thing.del_member("__init__")  # of the core: its signature says nothing
-        for member in thing.members.values():
+    def visit(self, scope: griffe.Module | griffe.Class) -> None:
+        if isinstance(scope, griffe.Class) and not has_public_constructor(scope):
+            scope.members.pop("__init__", None)
+        for name, member in list(scope.members.items()):
             if member.is_alias:
                 continue
             if member.docstring:
-                names = {each.name for each in getattr(member, "parameters", ())}
-                names |= set(member.members)
-                member.docstring.value = as_markdown(member.docstring.value, names)
+                member.docstring.value = SEE.sub(r"[`\1`][velocity.\1]", member.docstring.value)
             if isinstance(member, (griffe.Module, griffe.Class)):
                 self.visit(member)
+            elif isinstance(member, griffe.Function):
+                hide_sentinels(member)
+            elif isinstance(member, griffe.Attribute) and (function := wrapped_function(member)):
+                scope.set_member(name, function)

@@ -1,1 +1,1 @@
-"""The same API with coroutines."""
+"""The asyncio versions of the public handles."""

@@ -11,18 +11,28 @@ from velocity.py.config.cluster import Member
 
 
 class AsyncCluster(AsyncWrapper[Cluster]):
-    """The cluster's administration, with coroutine methods."""
+    """The asyncio version of `Cluster`, as returned by `db.cluster`."""
 
     __slots__ = ()
 
     members = waits(Cluster.members)
+    """Return all nodes. See `Cluster.members`."""
     leader = waits(Cluster.leader)
+    """Return the id of the leader, or None. See `Cluster.leader`."""
     add_node = waits(Cluster.add_node)
+    """Add a node to the cluster. See `Cluster.add_node`."""
     remove_node = waits(Cluster.remove_node)
+    """Remove a node permanently. See `Cluster.remove_node`."""
     leave = waits(Cluster.leave)
+    """Remove the queried node from the cluster. See `Cluster.leave`."""
 
     async def on_change(self, callback: Callable[[Member], object]) -> None:
-        """Like Cluster.on_change, but the callback runs on the event loop."""
+        """Register a callback for membership changes.
+
+        Args:
+            callback: A function that is called with a `Member` whenever one joins, leaves or
+                changes. It runs on the event loop.
+        """
         loop = asyncio.get_running_loop()
         await self._runner.wait(
             self._sync.on_change, lambda member: loop.call_soon_threadsafe(callback, member)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import inspect
 import os
 from collections.abc import AsyncIterator, Callable, Generator, Mapping
 from types import TracebackType
@@ -28,12 +29,12 @@ from velocity.py.aio.wrappers import (
     watches,
     writes,
 )
-from velocity.py.api import database as sync
 from velocity.py.api.backend import Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.memoize import memoize as _memoize
+from velocity.py.api.open import open as sync_open
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.config.settings import Config
@@ -48,28 +49,38 @@ T = TypeVar("T")
 
 
 class AsyncCollection(AsyncWrapper[Collection]):
-    """A collection handle with coroutine methods."""
+    """The asyncio version of `Collection`.
+
+    Get one with `db["users"]` or `await db.collection("users")`. It is not a mapping: use
+    `await users.get(id)` instead of `users[id]`, and `await users.count()` instead of `len(users)`.
+    `async for` yields its ids.
+    """
 
     __slots__ = ()
 
     @property
     def name(self) -> str:
+        """The collection's name."""
         return self._sync.name
 
     @property
     def level(self) -> int:
+        """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
         return self._sync.level
 
     @property
     def consistency(self) -> Consistency:
+        """The consistency level of all writes, and of reads that do not specify a weaker one."""
         return self._sync.consistency
 
     @property
     def change_count(self) -> int:
+        """A counter that increases with every change to this collection."""
         return self._sync.change_count
 
     @property
     def schema(self) -> Schema | None:
+        """A copy of the collection's schema, or None. Use `evolve` to change it."""
         return self._sync.schema
 
     def __repr__(self) -> str:
@@ -79,53 +90,95 @@ class AsyncCollection(AsyncWrapper[Collection]):
         return streamed(iter(self._sync), self._runner)
 
     get = reads(Collection.get)
+    """Return a document by its id. See `Collection.get`."""
     get_many = waits(Collection.get_many)
+    """Return several documents by their ids. See `Collection.get_many`."""
     insert = writes(Collection.insert)
+    """Insert a new document. See `Collection.insert`."""
     insert_many = waits(Collection.insert_many)
+    """Insert several documents atomically. See `Collection.insert_many`."""
     add = writes(Collection.add)
+    """Insert a document under a generated id. See `Collection.add`."""
     put = writes(Collection.put)
+    """Insert or replace a document. See `Collection.put`."""
     put_many = waits(Collection.put_many)
+    """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = writes(Collection.update)
+    """Change fields of an existing document. See `Collection.update`."""
     replace = writes(Collection.replace)
+    """Replace all fields of an existing document. See `Collection.replace`."""
     delete = writes(Collection.delete)
+    """Delete a document. See `Collection.delete`."""
     delete_many = waits(Collection.delete_many)
+    """Delete several documents atomically. See `Collection.delete_many`."""
     compare_and_swap = writes(Collection.compare_and_swap)
+    """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(Collection.scan)
+    """Iterate over documents in id order with `async for`. See `Collection.scan`."""
     count = waits(Collection.count)
+    """Count the documents that match a filter. See `Collection.count`."""
     find = waits(Collection.find)
+    """Return the documents that match a filter. See `Collection.find`."""
     find_one = waits(Collection.find_one)
+    """Return the first matching document, or None. See `Collection.find_one`."""
     find_one_and_update = claims(Collection.find_one_and_update, Collection._claim_nowait)
+    """Atomically update and return the first match. See `Collection.find_one_and_update`."""
     find_one_and_delete = waits(Collection.find_one_and_delete)
+    """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = waits(Collection.distinct)
+    """Return the distinct values of a field. See `Collection.distinct`."""
     explain = waits(Collection.explain)
+    """Run a query and report its plan. See `Collection.explain`."""
     update_where = waits(Collection.update_where)
+    """Atomically update all matching documents. See `Collection.update_where`."""
     delete_where = waits(Collection.delete_where)
+    """Atomically delete all matching documents. See `Collection.delete_where`."""
     evolve = waits(Collection.evolve)
+    """Change the collection's schema. See `Collection.evolve`."""
     aggregate = waits(Collection.aggregate)
+    """Run an aggregation pipeline. See `Collection.aggregate`."""
     keys = lists(Collection.keys)
+    """Return a list of the ids. See `Collection.keys`."""
     values = lists(Collection.values)
+    """Return a list of the documents. See `Collection.values`."""
     items = lists(Collection.items)
+    """Return a list of the `(id, document)` pairs. See `Collection.items`."""
     pop = writes(Collection.pop)
+    """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = waits(Collection.popitem)
+    """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
     setdefault = writes(Collection.setdefault)
+    """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
     clear = waits(Collection.clear)
+    """Delete all documents of the collection. See `Collection.clear`."""
     watch = watches(Collection.watch)
+    """Open a change stream as an `AsyncWatch`. See `Collection.watch`."""
     create_index = waits(Collection.create_index)
+    """Build an index on one or more fields. See `Collection.create_index`."""
     drop_index = waits(Collection.drop_index)
+    """Drop an index. See `Collection.drop_index`."""
 
     async def indexes(self) -> list[IndexInfo]:
-        """Return the collection's indexes, in order of creation."""
+        """Return the collection's indexes, in the order in which they were created."""
         return await self._runner.wait(lambda: self._sync.indexes)
 
     search = waits(Collection.search)
+    """Run a full-text search. See `Collection.search`."""
     column = waits(Collection.column)
+    """Return one field as a NumPy array. See `Collection.column`."""
     to_arrow = waits(Collection.to_arrow)
+    """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = waits(Collection.to_pandas)
+    """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = waits(Collection.put_arrow)
+    """Store one document for each row of a table. See `Collection.put_arrow`."""
 
 
 class AsyncTransaction(AsyncWrapper[Transaction]):
-    """A transaction for an `async with` block. Only one task at a time may use it."""
+    """The asyncio version of `Transaction`, for use in an `async with` block.
+
+    Only one task at a time may use a transaction.
+    """
 
     __slots__ = ()
 
@@ -145,25 +198,45 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
             self._sync.__exit__(kind, error, trace)
 
     commit = writes(Transaction.commit)
+    """Apply all writes atomically. See `Transaction.commit`."""
     rollback = reads(Transaction.rollback)
+    """Discard all writes. See `Transaction.rollback`."""
     get = reads(Transaction.get)
+    """Return a document by its id. See `Transaction.get`."""
     get_many = waits(Transaction.get_many)
+    """Return several documents by their ids. See `Transaction.get_many`."""
     contains = reads(Transaction.contains)
+    """Return True if a document exists. See `Transaction.contains`."""
     insert = reads(Transaction.insert)
+    """Insert a new document. See `Transaction.insert`."""
     add = reads(Transaction.add)
+    """Insert a document under a generated id. See `Transaction.add`."""
     put = reads(Transaction.put)
+    """Insert or replace a document. See `Transaction.put`."""
     update = reads(Transaction.update)
+    """Change fields of an existing document. See `Transaction.update`."""
     replace = reads(Transaction.replace)
+    """Replace all fields of an existing document. See `Transaction.replace`."""
     delete = reads(Transaction.delete)
+    """Delete a document. See `Transaction.delete`."""
     compare_and_swap = reads(Transaction.compare_and_swap)
+    """Write a document if it is as expected. See `Transaction.compare_and_swap`."""
     scan = scans(Transaction.scan)
+    """Iterate over documents in id order with `async for`. See `Transaction.scan`."""
     find = waits(Transaction.find)
+    """Return the documents that match a filter. See `Transaction.find`."""
     find_one = waits(Transaction.find_one)
+    """Return the first matching document, or None. See `Transaction.find_one`."""
     count = waits(Transaction.count)
+    """Count the documents that match a filter. See `Transaction.count`."""
 
 
 class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
-    """An open database with coroutine methods, as returned by `velocity.aio.open`."""
+    """The asyncio version of `VelocityDB`, as returned by `velocity.aio.open` and `connect`.
+
+    `db["users"]` returns an `AsyncCollection` without `await`. Call `close` when you are done, or
+    use the database in an `async with` block.
+    """
 
     __slots__ = ("_collections",)
 
@@ -191,26 +264,31 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
 
     @property
     def config(self) -> Config:
+        """The settings of the database. For a client, those of the server."""
         return self._sync.config
 
     @property
     def capabilities(self) -> Capabilities:
+        """The optional features that this database's backend supports."""
         return self._sync.capabilities
 
     @property
     def closed(self) -> bool:
+        """Whether this handle has been closed."""
         return self._sync.closed
 
     @property
     def owner(self) -> int | None:
+        """The process id of the data directory's owner, or None if it has none or is unknown."""
         return self._sync.owner
 
     @property
     def cluster(self) -> AsyncCluster:
+        """The status and membership of the cluster. See `VelocityDB.cluster`."""
         return AsyncCluster(self._sync.cluster, self._runner)
 
     async def close(self) -> None:
-        """Close the database and shut down its threads. Idempotent."""
+        """Close the database and shut down its threads. Calling it again does nothing."""
         try:
             await self._runner.wait(self._sync.close)
         finally:
@@ -231,10 +309,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     @overload
     async def collection(self, name: str, type: type[T]) -> AsyncTypedCollection[T]: ...
     async def collection(self, name: str, type: Any = None) -> Any:
-        """Return a collection's handle. Raises NotFoundError if it does not exist.
-
-        With `type`, documents are instances of that type, as in VelocityDB.collection.
-        """
+        """Return an existing collection, typed if `type` is given. See `VelocityDB.collection`."""
         find: Any = self._sync.collection
         if self._runner.reads_may_wait:  # a node may have to contact its peers
             found = await self._runner.wait(find, name, type)
@@ -250,7 +325,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
     ) -> AsyncCollection:
-        """Create a collection. Raises DuplicateKeyError if it exists, unless if_not_exists."""
+        """Create a collection and return it. See `VelocityDB.create_collection`."""
         made = await self._runner.wait(
             self._sync.create_collection,
             name,
@@ -261,69 +336,124 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         return self._handle(made)
 
     def transaction(self) -> AsyncTransaction:
-        """Return a serializable transaction, for an `async with` block."""
+        """Begin a serializable transaction, for use in an `async with` block, without `await`."""
         return AsyncTransaction(self._sync.transaction(), self._runner)
 
     memoize = _memoize
+    """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
     drop_collection = waits(VelocityDB.drop_collection)
+    """Drop a collection. See `VelocityDB.drop_collection`."""
     list_collections = waits(VelocityDB.list_collections)
+    """Return the names of all collections. See `VelocityDB.list_collections`."""
     batch = waits(VelocityDB.batch)
+    """Apply several writes atomically. See `VelocityDB.batch`."""
     transact = waits(VelocityDB.transact)
+    """Apply operations conditionally and atomically. See `VelocityDB.transact`."""
     flush = waits(VelocityDB.flush)
+    """Wait until all earlier writes are on disk. See `VelocityDB.flush`."""
     compact = waits(VelocityDB.compact)
+    """Reclaim the disk space of obsolete records. See `VelocityDB.compact`."""
     backup = waits(VelocityDB.backup)
+    """Write a consistent snapshot to a file. See `VelocityDB.backup`."""
     refresh = waits(VelocityDB.refresh)
+    """Wait until a read-only database is up to date. See `VelocityDB.refresh`."""
     stats = waits(VelocityDB.stats)
+    """Return the database's statistics. See `VelocityDB.stats`."""
     health = waits(VelocityDB.health)
+    """Run the health checks. See `VelocityDB.health`."""
     calls = waits(VelocityDB.calls)
+    """Return call counts and latency histograms. See `VelocityDB.calls`."""
     slow_queries = waits(VelocityDB.slow_queries)
+    """Return the most recent slow queries. See `VelocityDB.slow_queries`."""
     metrics = reads(VelocityDB.metrics)
+    """Return a collector of Prometheus metrics. See `VelocityDB.metrics`."""
 
     get = reads(VelocityDB.get)
+    """Return a document by its id. See `Collection.get`."""
     get_many = waits(VelocityDB.get_many)
+    """Return several documents by their ids. See `Collection.get_many`."""
     insert = writes(VelocityDB.insert)
+    """Insert a new document. See `Collection.insert`."""
     insert_many = waits(VelocityDB.insert_many)
+    """Insert several documents atomically. See `Collection.insert_many`."""
     add = writes(VelocityDB.add)
+    """Insert a document under a generated id. See `Collection.add`."""
     put = writes(VelocityDB.put)
+    """Insert or replace a document. See `Collection.put`."""
     put_many = waits(VelocityDB.put_many)
+    """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = writes(VelocityDB.update)
+    """Change fields of an existing document. See `Collection.update`."""
     replace = writes(VelocityDB.replace)
+    """Replace all fields of an existing document. See `Collection.replace`."""
     delete = writes(VelocityDB.delete)
+    """Delete a document. See `Collection.delete`."""
     delete_many = waits(VelocityDB.delete_many)
+    """Delete several documents atomically. See `Collection.delete_many`."""
     compare_and_swap = writes(VelocityDB.compare_and_swap)
+    """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(VelocityDB.scan)
+    """Iterate over documents in id order with `async for`. See `Collection.scan`."""
     count = waits(VelocityDB.count)
+    """Count the documents that match a filter. See `Collection.count`."""
     find = waits(VelocityDB.find)
+    """Return the documents that match a filter. See `Collection.find`."""
     find_one = waits(VelocityDB.find_one)
+    """Return the first matching document, or None. See `Collection.find_one`."""
     find_one_and_update = claims(VelocityDB.find_one_and_update, VelocityDB._claim_nowait)
+    """Atomically update and return the first match. See `Collection.find_one_and_update`."""
     find_one_and_delete = waits(VelocityDB.find_one_and_delete)
+    """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = waits(VelocityDB.distinct)
+    """Return the distinct values of a field. See `Collection.distinct`."""
     explain = waits(VelocityDB.explain)
+    """Run a query and report its plan. See `Collection.explain`."""
     update_where = waits(VelocityDB.update_where)
+    """Atomically update all matching documents. See `Collection.update_where`."""
     delete_where = waits(VelocityDB.delete_where)
+    """Atomically delete all matching documents. See `Collection.delete_where`."""
     query = waits(VelocityDB.query)
+    """Run a query given as a `Query` object. See `VelocityDB.query`."""
     evolve = waits(VelocityDB.evolve)
+    """Change the collection's schema. See `Collection.evolve`."""
     aggregate = waits(VelocityDB.aggregate)
+    """Run an aggregation pipeline. See `Collection.aggregate`."""
     keys = lists(VelocityDB.keys)
+    """Return a list of the ids. See `Collection.keys`."""
     values = lists(VelocityDB.values)
+    """Return a list of the documents. See `Collection.values`."""
     items = lists(VelocityDB.items)
+    """Return a list of the `(id, document)` pairs. See `Collection.items`."""
     pop = writes(VelocityDB.pop)
+    """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = waits(VelocityDB.popitem)
+    """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
     setdefault = writes(VelocityDB.setdefault)
+    """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
     clear = waits(VelocityDB.clear)
+    """Delete all documents of the collection. See `Collection.clear`."""
     watch = watches(VelocityDB.watch)
+    """Open a change stream as an `AsyncWatch`. See `Collection.watch`."""
     create_index = waits(VelocityDB.create_index)
+    """Build an index on one or more fields. See `Collection.create_index`."""
     drop_index = waits(VelocityDB.drop_index)
+    """Drop an index. See `Collection.drop_index`."""
     indexes = waits(VelocityDB.indexes)
+    """Return the indexes of a collection. See `VelocityDB.indexes`."""
     search = waits(VelocityDB.search)
+    """Run a full-text search. See `Collection.search`."""
     column = waits(VelocityDB.column)
+    """Return one field as a NumPy array. See `Collection.column`."""
     to_arrow = waits(VelocityDB.to_arrow)
+    """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = waits(VelocityDB.to_pandas)
+    """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = waits(VelocityDB.put_arrow)
+    """Store one document for each row of a table. See `Collection.put_arrow`."""
 
 
 class _Opening:
-    """`await` it, or use it in an `async with` block."""
+    """A database that is opened by `await` or by entering an `async with` block."""
 
     def __init__(self, make: Callable[[], VelocityDB]) -> None:
         self._make = make
@@ -355,17 +485,32 @@ class _Opening:
 
 
 def _opens(make: Callable[P, VelocityDB]) -> Callable[P, _Opening]:
+    """Return the asyncio version of a function that opens a database."""
+
     @functools.wraps(make)
     def open(*args: P.args, **kwargs: P.kwargs) -> _Opening:
         return _Opening(functools.partial(make, *args, **kwargs))
 
+    open.__doc__ = f"For asyncio: use this with `await` or `async with`.\n\n{inspect.getdoc(make)}"
+    open.__signature__ = inspect.signature(make).replace(  # type: ignore[attr-defined]
+        return_annotation="Awaitable[AsyncVelocityDB]"
+    )
     return open
 
 
-open = _opens(sync.open)
+open = _opens(sync_open)
+"""Open or create a database for asyncio, with the arguments of `velocity.open`.
+
+Use `await` or `async with` on the result to get an `AsyncVelocityDB`.
+"""
+
 connect = _opens(sync_connect)
+"""Connect to a database server for asyncio, with the arguments of `velocity.connect`.
+
+Use `await` or `async with` on the result to get an `AsyncVelocityDB`.
+"""
 
 
 async def verify(path: str | os.PathLike[str]) -> VerifyReport:
-    """Like velocity.verify."""
+    """Check a data directory or a backup for corruption. See `velocity.verify`."""
     return await asyncio.to_thread(sync_verify, path)

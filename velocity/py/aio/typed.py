@@ -12,7 +12,11 @@ T = TypeVar("T")
 
 
 class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
-    """A collection whose documents are instances of a program's own type."""
+    """The asyncio version of `TypedCollection`.
+
+    Get one with `await db.collection(name, type=...)`. It is not a mapping, but `async for` yields
+    its ids.
+    """
 
     __slots__ = ()
 
@@ -23,18 +27,34 @@ class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
         return streamed(iter(self._sync), self._runner)
 
     get = reads(TypedCollection[T].get)
+    """Return a document by its id. See `TypedCollection.get`."""
     get_many = waits(TypedCollection[T].get_many)
+    """Return several documents by their ids. See `TypedCollection.get_many`."""
     insert = writes(TypedCollection[T].insert)
+    """Insert a new document. See `TypedCollection.insert`."""
     add = writes(TypedCollection[T].add)
+    """Insert a document under a generated id. See `TypedCollection.add`."""
     put = writes(TypedCollection[T].put)
+    """Insert or replace a document. See `TypedCollection.put`."""
     replace = writes(TypedCollection[T].replace)
+    """Replace all fields of an existing document. See `TypedCollection.replace`."""
     update = writes(TypedCollection[T].update)
+    """Change fields of an existing document. See `TypedCollection.update`."""
     delete = writes(TypedCollection[T].delete)
+    """Delete a document. See `TypedCollection.delete`."""
     insert_many = waits(TypedCollection[T].insert_many)
+    """Insert several documents atomically. See `TypedCollection.insert_many`."""
     put_many = waits(TypedCollection[T].put_many)
+    """Insert or replace several documents atomically. See `TypedCollection.put_many`."""
     scan = scans(TypedCollection[T].scan)
+    """Iterate over documents in id order with `async for`. See `TypedCollection.scan`."""
     find = waits(TypedCollection[T].find)
+    """Return the documents that match a filter. See `TypedCollection.find`."""
     find_one = waits(TypedCollection[T].find_one)
+    """Return the first matching document, or None. See `TypedCollection.find_one`."""
     find_one_and_update = waits(TypedCollection[T].find_one_and_update)
+    """Atomically update and return the first match. See `TypedCollection.find_one_and_update`."""
     find_one_and_delete = waits(TypedCollection[T].find_one_and_delete)
+    """Atomically delete and return the first match. See `TypedCollection.find_one_and_delete`."""
     count = waits(TypedCollection[T].count)
+    """Count the documents that match a filter. See `TypedCollection.count`."""

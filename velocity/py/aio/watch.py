@@ -30,9 +30,10 @@ _WaitRequest = tuple[int, "asyncio.Future[None]"]  # the sequence number to wait
 
 
 class AsyncWatch(AsyncIterator[ChangeEvent]):
-    """The changes of a collection, for an `async for` loop; see Collection.watch.
+    """A change stream for an `async for` loop, as returned by `AsyncCollection.watch`.
 
-    Cancelling a waiting task loses no event. Close the watch, or use `async with`.
+    Cancelling a task that waits for an event loses no events. Call `close` when you are done, or
+    use the stream in an `async with` block.
     """
 
     def __init__(self, watch: Watch, run: _Run) -> None:
@@ -71,10 +72,21 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
 
     @property
     def closed(self) -> bool:
+        """Whether the change stream has been closed."""
         return self._watch.closed
 
     async def next(self, timeout: float | None = None) -> ChangeEvent | None:
-        """Like Watch.next."""
+        """Wait for the next event and return it.
+
+        Args:
+            timeout: The maximum time to wait, in seconds. None means no limit.
+
+        Returns:
+            The event, or None if the timeout expired or the stream is closed.
+
+        Raises:
+            HistoryLostError: The next changes are no longer available.
+        """
         deadline = None if timeout is None else time.monotonic() + timeout
         while not self._watch.closed:
             for event in self._watch._events:
@@ -107,7 +119,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
             await asyncio.wait([future], timeout=timeout)
 
     async def close(self) -> None:
-        """End the watch, even while another task waits. Idempotent."""
+        """Close the change stream, even while another task waits. Calling it again does nothing."""
         self._end()
 
     def _end(self) -> None:

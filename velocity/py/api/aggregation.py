@@ -83,7 +83,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     try:
         stages = compile_stages(context, plain(pipeline, collection._backend.default))
     except RecursionError:
-        raise QueryError("the pipeline is nested too deep") from None
+        raise QueryError("the pipeline is nested too deeply") from None
     found, rest = _push_down(collection, stages)
     results = run_stages(rest, found)
     if all(isinstance(stage, _PASS_THROUGH) for stage in rest):

@@ -29,25 +29,39 @@ from velocity.py.schema.definition import Schema
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
-# One condition or write of Backend.apply: kind, collection, id, fields, ttl, expected stamp.
 Op = tuple[str, "Collection", str | None, Fields | None, TimeToLive | None, int | None]
+"""One condition or write of `Backend.apply`: `(kind, collection, id, fields, ttl, expected)`.
+
+`expected` is the commit timestamp that the document must have before the batch, 0 if it must not
+exist, or None for no condition. The kinds are:
+
+- `"put"`, `"insert"` (the document must not exist), `"replace"` (it must exist) and `"delete"`.
+- `"update"`: merge the fields into an existing document. It keeps its expiry unless `ttl` is given.
+- `"rewrite"`: like `"replace"`, but the document keeps its expiry unless `ttl` is given.
+- `"update_if_present"`, and likewise for rewrite, replace and delete: skipped if the document no
+  longer exists.
+- `"check"`: test `expected` and write nothing.
+- `"unchanged"`: the id is None, and `expected` is the `change_count` that the collection must have.
+- `"unwritten"`: like `"unchanged"`, but expiry and eviction do not count as changes.
+"""
 
 
 @dataclass(frozen=True)
 class Capabilities:
-    """The optional features of a database.
+    """The optional features that a database supports, as returned by `db.capabilities`.
 
     Attributes:
         writable: Writes are accepted.
-        atomic: Transactions, compare_and_swap, find_one_and_update and the like are supported.
-        queries_in_transactions: A transaction may scan, find and count.
+        atomic: Transactions and atomic read-modify-write calls, such as `compare_and_swap` and
+            `find_one_and_update`, are supported.
+        queries_in_transactions: A transaction may call `scan`, `find` and `count`.
         unique_indexes: Indexes and schema fields may be unique.
-        explain: Collection.explain is supported.
-        watch: Collection.watch is supported.
-        search: Collection.search is supported.
-        backup: VelocityDB.backup is supported.
-        reads_may_wait: A read by id may block, so velocity.aio runs it in a thread.
-        writes_may_wait: The same for a write.
+        explain: `Collection.explain` is supported.
+        watch: `Collection.watch` is supported.
+        search: `Collection.search` is supported.
+        backup: `VelocityDB.backup` is supported.
+        reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
+        writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.
     """
 
     writable: bool = True
@@ -63,41 +77,52 @@ class Capabilities:
 
 
 def unsupported(feature: str) -> ConfigError:
-    """The error for a feature that a backend does not have."""
+    """Return the error to raise for a feature that a backend does not support.
+
+    Args:
+        feature: The name of the feature, for the message.
+    """
     return ConfigError(f"this database's backend does not support {feature}")
 
 
 class DocumentScan(Iterator[Any], Protocol):
-    """The documents of an id range, or their ids."""
+    """An iterator over the documents in an id range, or over their ids."""
 
     def next_nowait(self) -> Any:
-        """Return the next item if that takes no I/O, else None."""
+        """Return the next item if it is available without I/O, and otherwise None."""
 
 
 class Admin:
-    """The monitoring and maintenance calls of a database, which VelocityDB documents. These
-    defaults suit a backend that leaves both to its storage."""
+    """The monitoring and maintenance calls of a backend.
+
+    The default implementations suit a backend that leaves both to its underlying storage.
+    """
 
     def stats(self) -> Stats:
+        """Implement `VelocityDB.stats`. By default, all counters are 0."""
         return Stats()
 
     def health(self) -> Health:
+        """Implement `VelocityDB.health`. By default, there are no checks."""
         return Health.of({})
 
     def calls(self) -> dict[str, dict[str, Any]]:
+        """Implement `VelocityDB.calls`. By default, the result is empty."""
         return {}
 
     def slow_queries(self) -> list[dict[str, Any]]:
+        """Implement `VelocityDB.slow_queries`. By default, the result is empty."""
         return []
 
     def flush(self) -> None:
-        pass
+        """Implement `VelocityDB.flush`. By default, it does nothing."""
 
     def compact(self) -> int:
+        """Implement `VelocityDB.compact`. By default, it does nothing and returns 0."""
         return 0
 
     def refresh(self, timeout: float) -> None:
-        pass
+        """Implement `VelocityDB.refresh`. By default, it does nothing."""
 
     def backup(
         self,
@@ -105,81 +130,155 @@ class Admin:
         since: str | os.PathLike[str] | None,
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
+        """Implement `VelocityDB.backup`. By default, it raises `ConfigError`."""
         raise unsupported("backup")
 
     def owner(self) -> int | None:
+        """Implement `VelocityDB.owner`. By default, it returns None."""
         return None
 
     def cluster(self) -> Cluster:
-        raise ConfigError("this database is no node of a cluster: cluster=ClusterConfig(...)")
+        """Implement `VelocityDB.cluster`. By default, it raises `ConfigError`."""
+        raise ConfigError(
+            "this database is not part of a cluster. To run it as a node, "
+            "open it with cluster=ClusterConfig(...)"
+        )
 
     def monitor_certificate(self, path: str | os.PathLike[str]) -> None:
-        """Have health() warn before this certificate expires."""
+        """Add a health check that warns before a certificate expires. By default, do nothing.
+
+        Args:
+            path: The path of the certificate.
+        """
 
 
 class Backend(Protocol):
-    """One open database. Any thread may call any method.
+    """The interface between `VelocityDB` and the storage of one open database.
 
-    A closed backend raises DatabaseClosedError, and a call on a dropped collection NotFoundError.
-    str() gives the location and the state, for the repr of VelocityDB.
+    All methods must be thread-safe. A closed backend raises `DatabaseClosedError`, and a call on a
+    dropped collection raises `NotFoundError`. `str(backend)` returns the location and the state,
+    for the `repr` of the database.
+
+    Attributes:
+        capabilities: The optional features that the backend supports.
+        admin: Its monitoring and maintenance calls.
+        default: A function that converts an unsupported value to a supported one, as in `Config`.
     """
 
     capabilities: Capabilities
     admin: Admin
-    default: Default | None  # converts values that documents cannot hold, as in Config
+    default: Default | None
 
     @property
     @abstractmethod
-    def config(self) -> Config: ...
+    def config(self) -> Config:
+        """The settings of the database."""
 
     @property
     @abstractmethod
-    def closed(self) -> bool: ...
+    def closed(self) -> bool:
+        """Whether the backend has been closed."""
 
     @abstractmethod
     def close(self) -> None:
-        """Idempotent."""
+        """Close the backend. Calling it again must do nothing."""
 
     # --- the catalog ---
 
     @abstractmethod
     def list_collections(self) -> list[str]:
-        """Return the names, sorted."""
+        """Return the names of all collections, sorted."""
 
     @abstractmethod
     def collection(self, name: str) -> Collection:
-        """Return a handle, which VelocityDB caches. Raises NotFoundError."""
+        """Return a handle of a collection, which `VelocityDB` caches.
+
+        Args:
+            name: The name of the collection.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
 
     @abstractmethod
     def create_collection(
         self, name: str, schema: Schema | None, level: Consistency | None
     ) -> bool:
-        """Return False if the name is taken. A level of None is the database's default."""
+        """Create a collection. Return False if it already exists.
+
+        Args:
+            name: The name of the collection.
+            schema: Its schema, or None.
+            level: Its consistency level, or None for the database's default.
+        """
 
     @abstractmethod
     def drop_collection(self, name: str) -> None:
-        """Raises NotFoundError."""
+        """Drop a collection with all its documents and indexes.
+
+        Args:
+            name: The name of the collection.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
 
     @abstractmethod
-    def schema(self, collection: Collection) -> Schema | None: ...
+    def schema(self, collection: Collection) -> Schema | None:
+        """Return a copy of a collection's schema, or None if it has none.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+        """
 
     @abstractmethod
-    def evolve(self, collection: Collection, schema: Schema | None) -> None: ...
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        """Change a collection's schema, as `Collection.evolve` describes.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            schema: The new schema, or None to remove it.
+        """
 
     @abstractmethod
-    def indexes(self, collection: Collection) -> list[IndexInfo]: ...
+    def indexes(self, collection: Collection) -> list[IndexInfo]:
+        """Return a collection's indexes, in the order in which they were created.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+        """
 
     @abstractmethod
-    def create_index(self, collection: Collection, index: IndexDefinition) -> None: ...
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        """Build an index, as `Collection.create_index` describes.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            index: The validated definition.
+        """
 
     @abstractmethod
-    def drop_index(self, collection: Collection, name: str) -> None: ...
+    def drop_index(self, collection: Collection, name: str) -> None:
+        """Drop an index, as `Collection.drop_index` describes.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            name: The name of the index.
+        """
 
     # --- documents ---
 
     @abstractmethod
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
-        """Return the document of each id, or None. Raises SchemaError for an invalid id."""
+        """Return the documents with these ids, in order, with None for each missing one.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            ids: The ids of the documents.
+
+        Raises:
+            SchemaError: An id is invalid.
+        """
 
     @abstractmethod
     def scan(
@@ -191,7 +290,16 @@ class Backend(Protocol):
         limit: int | None = None,
         ids: bool = False,
     ) -> DocumentScan:
-        """Iterate over the documents with low <= id < high in UTF-8, or only over their ids."""
+        """Iterate over the documents in a range of ids.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            low: The lower bound of the ids in UTF-8, inclusive.
+            high: The upper bound of the ids in UTF-8, exclusive, or None for no bound.
+            reverse: Iterate in descending order.
+            limit: The maximum number of documents to return. None means no limit.
+            ids: Yield ids instead of documents.
+        """
 
     @abstractmethod
     def find(
@@ -202,24 +310,62 @@ class Backend(Protocol):
         skip: int = 0,
         limit: int | None = None,
     ) -> list[Document]:
-        """Return the matches, sorted as for Collection.find. Raises QueryError."""
+        """Return the documents that match a filter.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            filter: The filter. An empty one matches all documents.
+            sort: The sort order, as for `Collection.find`.
+            skip: The number of matching documents to skip.
+            limit: The maximum number of documents to return. None means no limit.
+
+        Raises:
+            QueryError: The filter or the sort is invalid.
+        """
 
     @abstractmethod
     def validate(self, op: Op) -> Mapping[str, Any]:
-        """Return the fields that a write of a complete document would store, with the schema's
-        defaults unless it is a "rewrite". Raises SchemaError. Nothing is written."""
+        """Validate a write of a complete document, without applying it.
+
+        Args:
+            op: The write.
+
+        Returns:
+            The fields that it would store. They include the schema's defaults, unless the kind of
+            the write is `"rewrite"`.
+
+        Raises:
+            SchemaError: The document cannot be stored.
+        """
 
     @abstractmethod
     def apply(self, ops: Iterable[Op]) -> list[int]:
-        """Check the conditions and apply the writes atomically, as Engine.apply does.
+        """Check the conditions and apply the writes atomically.
 
-        The id, fields and ttl of an operation are validated before the next one is requested, so
-        that the caller knows which one an error is about. If `ops` raises, nothing is written.
+        Validate the id, fields and TTL of each operation before requesting the next one, so that
+        the caller can tell which operation caused an error. If iterating over `ops` raises an
+        exception, write nothing.
+
+        Args:
+            ops: The conditions and writes, in order. `Op` lists their kinds.
+
+        Returns:
+            One integer per operation: the document's new version; for a delete, 1 if the document
+            existed; otherwise 0.
+
+        Raises:
+            ConflictError: A condition does not hold.
+            DuplicateKeyError: The id of an insert already exists.
+            NotFoundError: A document to update, replace or rewrite does not exist.
         """
 
     @abstractmethod
     def change_count(self, collection: Collection) -> int:
-        """Return a number that rises with every change, for the condition "unchanged"."""
+        """Return a counter that increases with every change, for the condition `"unchanged"`.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+        """
 
     # --- optional ---
 
@@ -229,17 +375,29 @@ class Backend(Protocol):
         filter: Mapping[str, Any] | None,
         since: int | ChangeEvent | None,
     ) -> Watch:
+        """Open a change stream, as `Collection.watch` describes. By default, raise `ConfigError`.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            filter: The filter for the changes, or None.
+            since: The sequence number or event to resume after, or None.
+        """
         raise unsupported("watch")
 
     def intercept(self, call: Call) -> Any:
-        """Return the result of a public call. Override this to run a call in one step where the
-        data is, or to refuse it."""
+        """Run a call of a public method and return its result.
+
+        Override this method to push an entire call down to the storage, or to reject it.
+
+        Args:
+            call: The pending call. `call.run()` runs the standard implementation.
+        """
         return call.run()
 
     def current(self) -> Backend:
-        """Return the backend to use in this process, which may be another one after a fork."""
+        """Return the backend to use in this process, which may be a different one after a fork."""
         return self
 
     def prepare_for_tasks(self) -> None:
-        """Called by velocity.aio, whose tasks make consecutive calls from different threads."""
+        """Prepare for `velocity.aio`, whose tasks make consecutive calls from different threads."""
         return None

@@ -17,6 +17,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import plain
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
 from velocity.py.api.batch_transaction import BatchTransaction
 from velocity.py.language.id_field import ID
@@ -36,7 +37,7 @@ def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> lis
     """Validate the operations and return them as a list. Errors give the position, from 0."""
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
-        raise QueryError(f"operations: an iterable of BatchOperation is wanted, not {kind}")
+        raise QueryError(f"operations must be an iterable of BatchOperation, got {kind}")
     result = list(operations)
     for position, operation in enumerate(result):
         try:
@@ -48,36 +49,39 @@ def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> lis
 
 def _check(operation: BatchOperation, kinds: tuple[str, ...]) -> None:
     if not isinstance(operation, BatchOperation):
-        raise QueryError(f"wants a BatchOperation, not {type(operation).__name__}")
+        raise QueryError(f"expected a BatchOperation, got {type(operation).__name__}")
     kind = operation.kind
     if kind not in kinds:
-        raise QueryError(f"{kind!r} is no kind; allowed: {', '.join(kinds)}")
+        raise QueryError(
+            f"kind must be one of {', '.join(map(repr, kinds))}, got {kind!r:.80}"
+            + did_you_mean(kind, kinds)
+        )
     if not isinstance(operation.collection, str):
-        raise QueryError(f"{kind}: collection wants a name, not {operation.collection!r}")
+        raise QueryError(f"collection must be a string, got {operation.collection!r:.80}")
     if operation.filter is not None:
         _check_filter(operation)
     elif not isinstance(operation.id, str):
-        raise SchemaError(f"{kind}: id wants a string, not {operation.id!r}")
+        raise SchemaError(f"id must be a string, got {operation.id!r:.80}")
     elif operation.limit is not None or operation.upsert:
-        raise QueryError(f"{kind}: limit and upsert stand beside a filter")
+        raise QueryError("limit and upsert require a filter")
     if operation.array_filters is not None and kind != "update":
-        raise QueryError(f"{kind}: takes no array_filters")
+        raise QueryError(f"{kind} does not accept array_filters")
     if kind == "update" and isinstance(operation.fields, (list, tuple)):
         return
     if kind in ("delete", "get"):
         if operation.fields is not None or operation.ttl is not None:
-            raise QueryError(f"{kind}: takes neither fields nor ttl")
+            raise QueryError(f"{kind} does not accept fields or ttl")
     elif not is_object(operation.fields) and not is_object(plain(operation.fields)):
-        raise SchemaError(f"{kind}: fields wants an object, not {type(operation.fields).__name__}")
+        raise SchemaError(f"fields must be a dict, got {type(operation.fields).__name__}")
 
 
 def _check_filter(operation: BatchOperation) -> None:
     if operation.kind not in ("update", "replace", "delete"):
-        raise QueryError(f"{operation.kind}: takes an id, and no filter")
+        raise QueryError(f"{operation.kind} does not accept a filter. Pass an id instead")
     if operation.id is not None:
-        raise QueryError(f"{operation.kind}: takes either an id or a filter")
+        raise QueryError(f"{operation.kind} accepts an id or a filter, not both")
     if operation.upsert and operation.kind == "delete":
-        raise QueryError("delete: takes no upsert")
+        raise QueryError("delete does not accept upsert")
 
 
 def at_position(error: VelocityError, position: int) -> VelocityError:

@@ -21,7 +21,7 @@ PUT_CHUNK = 1000  # rows per batch of put_arrow
 
 
 def id_and_fields(id: Any, fields: Fields | None) -> tuple[str, Fields | None]:
-    """The arguments of a write, which may be one Document. The backend rejects an invalid id."""
+    """Unpack a write's arguments, which may be one Document. The backend validates the id."""
     return (id.id, id.fields) if fields is None and isinstance(id, Document) else (id, fields)
 
 
@@ -40,7 +40,7 @@ def apply_to(collection: Collection, ops: Iterable[Op]) -> list[int]:
 def write_all(
     collection: Collection, kind: str, pairs: Iterable[Any], ttl: TimeToLive | None
 ) -> int:
-    """insert_many and put_many. An error about an item names its position."""
+    """Implement insert_many and put_many. An error about an item includes its position."""
     items = each(pairs, kind, "pairs")
     position: int | None = None  # of the item that is being checked
 

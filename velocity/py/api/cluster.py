@@ -17,7 +17,11 @@ POLL_INTERVAL = 0.1  # seconds between two polls of the members
 
 
 class Cluster:
-    """The nodes that form one database."""
+    """The status and membership of a cluster, as returned by `db.cluster`.
+
+    Calls go to the queried node: the node in this process, or the one that the client is connected
+    to.
+    """
 
     def __init__(self, ask: Callable[..., Any]) -> None:
         self._ask = ask
@@ -27,7 +31,7 @@ class Cluster:
         return [Member(**known_fields(Member, each)) for each in self._ask("members")]
 
     def leader(self) -> str | None:
-        """Return the name of the leader, or None if no leader is known."""
+        """Return the id of the leader, or None if no leader is known."""
         leader: str | None = self._ask("leader")
         return leader
 
@@ -40,17 +44,26 @@ class Cluster:
         return lags
 
     def add_node(self, node_id: str, address: str) -> None:
-        """Add a node, which must then be started with `join`.
+        """Add a node to the cluster. Then start it with `ClusterConfig(join=...)`.
 
-        Raises UnavailableError if there is no majority.
+        Args:
+            node_id: The id of the new node.
+            address: The address on which it will listen.
+
+        Raises:
+            UnavailableError: A majority of the nodes is not available.
         """
         self._ask("add", node_id, {"address": address})
 
     def remove_node(self, node_id: str) -> None:
         """Remove a node permanently, whether or not it is running.
 
-        Its name cannot be reused. Raises NotFoundError if there is no such node, and
-        UnavailableError if the remaining nodes have no majority.
+        Args:
+            node_id: The id of the node. It cannot be reused.
+
+        Raises:
+            NotFoundError: The node is not a member of the cluster.
+            UnavailableError: A majority of the remaining nodes is not available.
         """
         self._ask("remove", node_id)
 
@@ -61,8 +74,9 @@ class Cluster:
     def on_change(self, callback: Callable[[Member], object]) -> None:
         """Register a callback for membership changes.
 
-        `callback(member)` runs on a dedicated thread whenever a member joins, leaves, or changes
-        its state, role, address or metadata.
+        Args:
+            callback: A function that is called with a `Member` whenever one joins, leaves, or
+                changes its state, role, address or metadata. It runs on a dedicated thread.
         """
         known = {member.node_id: member for member in self.members()}
         arguments = self.members, known, callback
@@ -90,4 +104,4 @@ def _poll_members(
                 try:
                     callback(member)
                 except Exception:
-                    logger.exception("on_change: the callback failed for %s", member)
+                    logger.exception("the on_change callback failed for %s", member)

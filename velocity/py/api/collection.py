@@ -1,6 +1,6 @@
 """Collection: the public methods of a collection, implemented on the primitives of a Backend.
 
-A backend's handles are subclasses. They may override a method to run it in one step, as the
+A backend's handles are subclasses. They may override a method to push it down, as the
 embedded engine does with C methods (backends/direct.py), or one of the hooks at the end.
 """
 
@@ -32,6 +32,7 @@ from velocity._core.errors import (
     SchemaError,
 )
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Backend, Op, unsupported
 from velocity.py.api.bulk import (
@@ -74,8 +75,18 @@ _upserting: AbstractContextManager[object] = native_lock()
 
 
 class Collection(MutableMapping[str, Any]):
-    """Documents by id, as `db["users"]` returns them.
+    """A named set of documents, each with a unique string id.
 
+    Get a collection with `db["users"]` or `db.create_collection("users")`. It is a mutable mapping
+    from ids to documents, except that `update` changes one document instead of merging another
+    mapping. A missing id raises `NotFoundError`, which is a `KeyError`. All methods are
+    thread-safe.
+
+    A method that takes `consistency` raises `ConsistencyError` for a level that the collection does
+    not allow. A write raises `SchemaError` if an id or a value cannot be stored or a document
+    violates the schema, and `UniqueError` if it would violate a unique index.
+
+    Examples:
         >>> import velocity
         >>> users = velocity.open().create_collection("users")
         >>> users["ada"] = {"name": "Ada", "age": 36}
@@ -83,9 +94,6 @@ class Collection(MutableMapping[str, Any]):
         ('Ada', False, 1)
         >>> users.find_one({"age": {"$gt": 30}}).id
         'ada'
-
-    It is a mapping of ids to documents. Only `update` differs: it changes one document. Any thread
-    may use it.
     """
 
     __slots__ = ()
@@ -96,7 +104,7 @@ class Collection(MutableMapping[str, Any]):
         return f"<velocity.Collection {self.name!r}, {self.consistency.value}>"
 
     def _repr_html_(self) -> str:
-        """For notebooks: the first documents."""
+        """Return a table of the first documents, for notebooks."""
         table: str = self.find(sort="_id", limit=10)._repr_html_()
         return f"{escape(repr(self))} {len(self):,} documents{table}"
 
@@ -123,7 +131,7 @@ class Collection(MutableMapping[str, Any]):
     @property
     @intercepted
     def change_count(self) -> int:
-        """A number that rises with every change to this collection."""
+        """A counter that increases with every change to this collection."""
         return self._backend.change_count(self)
 
     @property
@@ -134,10 +142,16 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
-        """Change the schema while the collection is in use. None removes it.
+        """Change the collection's schema, while it stays in use.
 
-        Existing documents get the defaults of the fields that they lack. Raises SchemaError, which
-        lists documents that violate the new schema; nothing is changed then.
+        Existing documents get the default values of the fields that they lack.
+
+        Args:
+            new_schema: A `Schema` or its dict form. None removes the schema.
+
+        Raises:
+            SchemaError: Existing documents violate the new schema. The message lists some of them.
+                Nothing was changed.
         """
         self._backend.evolve(self, None if new_schema is None else schema_of(new_schema))
 
@@ -155,14 +169,27 @@ class Collection(MutableMapping[str, Any]):
         where: Filter = None,
         name: str | None = None,
     ) -> str:
-        """Build an index on one or more fields, with "-" before a descending one. Return its name.
+        """Build an index on one or more fields.
 
-        Concurrent writes continue. Paths are dotted. A list is indexed by each element; a document
-        may have a list in only one of the fields. A missing field is indexed as None. Creating the
-        same index again does nothing. unique: reject two documents with equal values.
-        where: a filter; only matching documents are indexed.
-        Raises UniqueError, which lists some duplicates, or SchemaError for an invalid definition or
-        a document that cannot be indexed; nothing is changed then.
+        Concurrent writes continue during the build. Creating an identical index again does nothing.
+        A missing field is indexed as None. A list is indexed by each of its elements, and a
+        document may have a list in only one of the indexed fields.
+
+        Args:
+            fields: A dotted path or a list of them, such as `["state", "-priority"]`. A leading `-`
+                means descending order. Pairs such as `("priority", -1)` are also accepted.
+            unique: Reject two documents with equal values in these fields.
+            where: A filter. Only matching documents are indexed (a partial index).
+            name: The name of the index. By default it is derived from the fields.
+
+        Returns:
+            The name of the index.
+
+        Raises:
+            UniqueError: Existing documents have duplicate values. The message lists some of them.
+                Nothing was changed.
+            SchemaError: The definition is invalid, or a document cannot be indexed. Nothing was
+                changed.
         """
         index = index_definition(fields, unique, where, name)
         self._backend.create_index(self, index)
@@ -170,8 +197,15 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def drop_index(self, name: str) -> None:
-        """Drop an index. Raises NotFoundError if there is none of that name, and SchemaError if the
-        schema requires it."""
+        """Drop an index.
+
+        Args:
+            name: The name of the index, as returned by `create_index`.
+
+        Raises:
+            NotFoundError: The index does not exist.
+            SchemaError: The schema requires the index.
+        """
         self._backend.drop_index(self, name)
 
     # --- documents by id ---
@@ -184,14 +218,30 @@ class Collection(MutableMapping[str, Any]):
     def get(self, id: str, default: T, *, consistency: Level = None) -> Document | T: ...
     @intercepted
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
-        """Return the document with this id, or `default`. Raises SchemaError for an invalid id."""
+        """Return the document with this id, or `default` if it does not exist.
+
+        Args:
+            id: The document's id.
+            default: The value to return if the document does not exist.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Raises:
+            SchemaError: The id is invalid.
+        """
         self._check_level(consistency, False)
         [document] = self._backend.read(self, [id])
         return default if document is None else document
 
     @intercepted
     def get_many(self, ids: Iterable[str], *, consistency: Level = None) -> list[Document | None]:
-        """Return the documents with these ids, in order, with None for each missing one."""
+        """Return the documents with these ids, in order, with None for each missing one.
+
+        Args:
+            ids: The ids of the documents.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+        """
         self._check_level(consistency, False)
         return self._backend.read(self, id_list(ids, "get"))
 
@@ -199,7 +249,16 @@ class Collection(MutableMapping[str, Any]):
     def add(
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> str:
-        """Insert a document under a new id, and return that id. Ids sort by creation time."""
+        """Insert a document under a generated id.
+
+        Args:
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The new id, a ULID. These ids sort by creation time.
+        """
         id = new_id()
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id
@@ -213,10 +272,20 @@ class Collection(MutableMapping[str, Any]):
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
-        """Insert a new document and return its version, 1. Also insert(Document(id, fields)).
+        """Insert a new document.
 
-        ttl: seconds until it expires; by default it never does.
-        Raises DuplicateKeyError if the id exists, and SchemaError if the fields cannot be stored.
+        Args:
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The document's version, which is 1.
+
+        Raises:
+            DuplicateKeyError: A document with this id already exists.
+            SchemaError: The id or the fields cannot be stored.
         """
         return self._write_one("insert", *id_and_fields(id, fields), ttl, consistency)
 
@@ -229,9 +298,20 @@ class Collection(MutableMapping[str, Any]):
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
-        """Insert or replace a document and return its version. Also put(Document(id, fields)).
+        """Insert a document, or replace it if it exists.
 
-        ttl: seconds until it expires; by default it never does.
+        Args:
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry, even if the
+                replaced document had one.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The document's new version.
+
+        Raises:
+            SchemaError: The id or the fields cannot be stored.
         """
         return self._write_one("put", *id_and_fields(id, fields), ttl, consistency)
 
@@ -244,9 +324,20 @@ class Collection(MutableMapping[str, Any]):
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
-        """Replace all fields and return the new version. Also replace(Document(id, fields)).
+        """Replace all fields of an existing document.
 
-        Raises NotFoundError if the document does not exist.
+        Args:
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The new fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry, even if the
+                replaced document had one.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The document's new version.
+
+        Raises:
+            NotFoundError: The document does not exist.
         """
         return self._write_one("replace", *id_and_fields(id, fields), ttl, consistency)
 
@@ -260,12 +351,23 @@ class Collection(MutableMapping[str, Any]):
         array_filters: Objects | None = None,
         consistency: Level = None,
     ) -> int:
-        """Merge fields into a document, or apply update operators or a pipeline. Return the new
-        version.
+        """Atomically change fields of an existing document.
 
-        The document keeps its expiry unless ttl is given. array_filters: the list elements that
-        $[name] selects in the operators' paths. Raises NotFoundError if the document does not
-        exist.
+        Args:
+            id: The document's id.
+            fields: Top-level fields to merge into the document, update operators such as
+                `{"$inc": {"visits": 1}}`, or an update pipeline (a list of stages).
+            ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The document's new version.
+
+        Raises:
+            NotFoundError: The document does not exist.
+            QueryError: The update is invalid.
         """
         if isinstance(fields, (list, tuple)) or has_operators(fields) or array_filters is not None:
             self._check_level(consistency, True)
@@ -274,14 +376,28 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def delete(self, id: str, *, consistency: Level = None) -> bool:
-        """Delete a document. Return True if it existed."""
+        """Delete a document. Return True if it existed.
+
+        Args:
+            id: The document's id.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+        """
         return bool(self._write_one("delete", id, None, None, consistency))
 
     @intercepted
     def insert_many(
         self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> int:
-        """Insert (id, fields) pairs or Documents atomically. Return their number."""
+        """Insert several new documents atomically, and return their number.
+
+        Args:
+            pairs: `(id, fields)` pairs or `Document` objects.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Raises:
+            DuplicateKeyError: One of the ids already exists. Nothing was written.
+        """
         self._check_level(consistency, True)
         return write_all(self, "insert", pairs, ttl)
 
@@ -289,13 +405,24 @@ class Collection(MutableMapping[str, Any]):
     def put_many(
         self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> int:
-        """Insert or replace (id, fields) pairs or Documents atomically. Return their number."""
+        """Insert or replace several documents atomically, and return their number.
+
+        Args:
+            pairs: `(id, fields)` pairs or `Document` objects.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+        """
         self._check_level(consistency, True)
         return write_all(self, "put", pairs, ttl)
 
     @intercepted
     def delete_many(self, ids: Iterable[str], *, consistency: Level = None) -> int:
-        """Delete documents atomically. Return how many existed."""
+        """Delete several documents atomically, and return how many existed.
+
+        Args:
+            ids: The ids of the documents.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+        """
         self._check_level(consistency, True)
         deletes = [("delete", self, id, None, None, None) for id in id_list(ids, "delete")]
         return sum(apply_to(self, deletes))
@@ -311,19 +438,29 @@ class Collection(MutableMapping[str, Any]):
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> CASResult:
-        """Atomically change a document if it is as expected. A mismatch is reported in the
-        CASResult, not by an exception.
+        """Atomically write a document if it has the expected fields or version.
 
-        expected: fields that must be equal (a missing field equals None). expected_version: the
-        version that it must have. With neither, or with version 0, the document must not exist. On
-        success `value` is merged in, or replaces all fields with replace=True. ttl: seconds until
-        it expires; None keeps the expiry of a merged document. All of these may be passed as one
-        CASRequest.
+        Without `expected` and `expected_version`, the document must not exist, and is inserted.
+
+        Args:
+            id: The document's id, or a `CASRequest` that holds all arguments except `consistency`.
+            expected: Fields that the document must have, with equal values. A missing field equals
+                None.
+            value: The fields to write if the comparison succeeds. Required.
+            expected_version: The version that the document must have, or 0 if it must not exist.
+            replace: Replace all fields with `value` instead of merging it into the document.
+            ttl: Time to live, in seconds or as a `timedelta`. With None, a merged document keeps
+                its expiry, and a replaced one has none.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            A `CASResult`, which is truthy if the document was written. A mismatch does not raise an
+            exception.
         """
         self._check_level(consistency, True)
         if not isinstance(id, str):
             if any(each is not None for each in (expected, value, expected_version)):
-                raise SchemaError(f"an id must be a str, not {type(id).__name__}")
+                raise SchemaError(f"id must be a string, got {id!r:.80} ({type(id).__name__})")
             return self._swap_request(id, consistency)
         swap = checked_swap(self, CASRequest(id, expected, value, expected_version, replace, ttl))
         while True:
@@ -366,20 +503,30 @@ class Collection(MutableMapping[str, Any]):
         return self._backend.scan(self, b"", None, ids=True)
 
     def keys(self) -> KeysView[str]:
-        """Return a view of the ids, in order."""
+        """Return a view of the ids, in id order."""
         return KeysView(self)
 
     def values(self) -> ValuesView[Document]:
-        """Return a view of the documents, in the order of their ids."""
+        """Return a view of the documents, in id order."""
         return _Values(self)
 
     def items(self) -> ItemsView[str, Document]:
-        """Return a view of the (id, document) pairs, in the order of their ids."""
+        """Return a view of the `(id, document)` pairs, in id order."""
         return _Items(self)
 
     @intercepted
     def pop(self, id: str, default: Any = REQUIRED) -> Any:
-        """Delete a document and return it. Of concurrent callers only one gets it."""
+        """Atomically delete a document and return it.
+
+        If several callers pop the same id concurrently, only one gets the document.
+
+        Args:
+            id: The document's id.
+            default: The value to return if the document does not exist.
+
+        Raises:
+            NotFoundError: The document does not exist, and no default was given.
+        """
         while (document := self.get(id)) is not None:
             if filtered_writes.delete_if_unchanged(self, document):
                 return document
@@ -389,7 +536,11 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def popitem(self) -> tuple[str, Document]:
-        """Delete any document and return (id, document). Raises NotFoundError if there is none."""
+        """Atomically delete an arbitrary document and return `(id, document)`.
+
+        Raises:
+            NotFoundError: The collection is empty.
+        """
         while True:
             for id in self:
                 document = self.get(id)
@@ -400,7 +551,12 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def setdefault(self, id: str, default: Mapping[str, Any] | None = None) -> Document:
-        """Return the document with this id. If there is none, insert these fields first."""
+        """Return the document with this id, inserting it first if it does not exist.
+
+        Args:
+            id: The document's id.
+            default: The fields to insert. None inserts an empty document.
+        """
         while (document := self.get(id)) is None:
             try:
                 self.insert(id, {} if default is None else default)
@@ -426,11 +582,19 @@ class Collection(MutableMapping[str, Any]):
         *,
         consistency: Level = None,
     ) -> Iterator[Document]:
-        """Iterate over documents in the order of their ids' UTF-8 bytes, from `start` (inclusive)
-        to `end` (exclusive).
+        """Iterate over documents in id order, which is the order of the ids' UTF-8 bytes.
 
         A scan is not a snapshot. It sees concurrent writes to ids that it has not reached yet, and
-        yields each id at most once. limit: the maximum number of documents.
+        yields each id at most once.
+
+        Args:
+            prefix: Include only ids that start with this string.
+            start: The lower bound of the ids, inclusive.
+            end: The upper bound of the ids, exclusive.
+            reverse: Iterate in descending order.
+            limit: The maximum number of documents to return. None means no limit.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
         """
         arguments = self._scan_arguments(
             prefix, start, end, reverse, limit, consistency=consistency
@@ -448,12 +612,37 @@ class Collection(MutableMapping[str, Any]):
         *,
         consistency: Level = None,
     ) -> QueryResult:
-        """Return the matching documents, in the order of `sort` ("age", "-age" or a list of them).
+        """Return the documents that match a filter.
 
-        Without a sort the order is unspecified. offset: the number of documents to skip. fields:
-        the paths to return. Each document is read atomically, but the result is not a snapshot: a
-        document that changes during the query is returned in its old or new state, or is missed if
-        it moves in the order. Raises QueryError if filter, sort or limit is invalid.
+        Each document is read atomically, but the result is not a snapshot. A document that changes
+        during the query is returned in its old or its new state, and may be missed if its position
+        in the order changes.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: A path such as `"age"`, or `"-age"` for descending order, or a list of them. Pairs
+                such as `[("age", -1)]` are also accepted. Without a sort, the order is unspecified.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+            fields: A list of paths to return, a list of paths with a leading `-` to omit, or a
+                MongoDB projection. None returns all fields.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Returns:
+            A `QueryResult`, which can be iterated and indexed like a list of documents.
+
+        Raises:
+            QueryError: An argument is invalid.
+
+        Examples:
+            >>> import velocity
+            >>> users = velocity.open().create_collection("users")
+            >>> users.put_many([("ada", {"age": 36}), ("bob", {"age": 17}), ("eve", {"age": 52})])
+            3
+            >>> [user.id for user in users.find({"age": {"$gte": 18}}, sort="-age")]
+            ['eve', 'ada']
         """
         self._check_level(consistency, False)
         return self._find(filter, sort, limit, offset, fields)
@@ -467,12 +656,34 @@ class Collection(MutableMapping[str, Any]):
         fields: Iterable[str] | None = None,
         consistency: Level = None,
     ) -> Document | None:
-        """Return the first matching document, or None. The arguments are those of `find`."""
+        """Return the first matching document, or None if there is none.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `find`.
+            fields: The fields to return, as for `find`.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Raises:
+            QueryError: An argument is invalid.
+        """
         return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
 
     @intercepted
     def count(self, filter: Filter = None, *, consistency: Level = None) -> int:
-        """Return the number of documents or, with a filter, of matching documents."""
+        """Return the number of documents that match a filter.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Raises:
+            QueryError: The filter is invalid.
+        """
         filter = self._plain_filter(filter)
         self._check_level(consistency, False)
         return self._count(filter)
@@ -481,17 +692,37 @@ class Collection(MutableMapping[str, Any]):
     def distinct(
         self, field: str, filter: Filter = None, *, consistency: Level = None
     ) -> list[Any]:
-        """Return the distinct values of a field or dotted path in the matching documents, sorted.
-        A list contributes its elements."""
+        """Return the distinct values of a field in the matching documents, sorted.
+
+        Args:
+            field: A field name or a dotted path. If its value is a list, each element counts as a
+                value.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Raises:
+            QueryError: The path or the filter is invalid.
+            TypeError: `field` is not a string.
+        """
         self._check_level(consistency, False)
         return distinct(self, field, filter)
 
     @intercepted
     def aggregate(self, pipeline: Objects, *, consistency: Level = None) -> list[dict[str, Any]]:
-        """Run a MongoDB aggregation pipeline and return its results. A document's "_id" is its id.
+        """Run a MongoDB-style aggregation pipeline and return its results.
 
-        The entire pipeline is validated before anything is read. Raises QueryError, which names the
-        invalid part.
+        The entire pipeline is validated before any document is read. The stages see each document's
+        id as the field `_id`.
+
+        Args:
+            pipeline: A list of stages, such as `[{"$group": {"_id": "$city", "n": {"$sum": 1}}}]`.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+
+        Raises:
+            QueryError: The pipeline is invalid. The message identifies the invalid part.
         """
         self._check_level(consistency, False)
         from velocity.py.api.aggregation import aggregate  # slow to import
@@ -506,15 +737,34 @@ class Collection(MutableMapping[str, Any]):
         limit: int | None = None,
         offset: int = 0,
     ) -> dict[str, Any]:
-        """Run a query and report its plan, its bounds and how much it read.
+        """Run a query and report its plan and how much it read.
 
-        plan: "index", "union", "intersection", "scan", or "id" for a filter on ids. index: the
-        names of the indexes. bounds: for each index, its key ranges in hexadecimal. order: "index"
-        if the index provides the order, "sort" if the documents were sorted, None without a sort.
-        merged: the number of ranges that were merged to provide the order, or 0. covered: whether
-        the bounds imply the filter. keys_examined, documents_examined, returned: counted during the
-        run. estimate: the entries that the planner expected. why: the reason, in words. candidates:
-        the plans that were considered.
+        The report is a dict with these keys:
+
+        - `collection`: the name of the collection.
+        - `plan`: `"index"`, `"union"`, `"intersection"`, `"scan"` (a full collection scan), or
+          `"id"` for a filter on ids.
+        - `index`: the names of the indexes used.
+        - `bounds`: the key ranges of each index, in hexadecimal.
+        - `reverse`: whether the index is read backwards.
+        - `order`: `"index"` if the index provides the order, `"sort"` if the documents were sorted,
+          or None without a sort.
+        - `merged`: the number of ranges that were merged to provide the order, or 0.
+        - `covered`: whether every document within the bounds matches the filter.
+        - `keys_examined`, `documents_examined`, `returned`: counts from running the query.
+        - `estimate`: the number of index entries that the planner expected.
+        - `why`: the reason for choosing the plan, as text.
+        - `candidates`: the plans that were considered.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `find`.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+
+        Raises:
+            QueryError: An argument is invalid.
         """
         filter, order = self._plain_filter(filter), sort_of(sort)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
@@ -522,22 +772,38 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def search(self, text: str, fields: SearchFields = None, limit: int = 10) -> list[SearchHit]:
-        """Return the best matches of a text, by BM25, in the fields declared with fulltext=True.
+        """Run a full-text search and return the best matches first, ranked by BM25.
 
-        text: words, "phrases", prefix*, fuzzy~1, +must, -not, field:word, word^2. fields: the
-        fields to search and their weights: names, "title^2", or a dict. Every write acknowledged
-        before the call is visible. Raises QueryError for an invalid query.
+        Only fields that the schema declares with `fulltext=True` are searched. The search sees
+        every write that was acknowledged before the call. Requires the `search` extra.
+
+        Args:
+            text: The query: words, `"a phrase"`, `prefix*`, `fuzzy~1`, `+required`, `-excluded`,
+                `field:word` or `boosted^2`.
+            fields: The fields to search: names, names with weights such as `"title^2"`, or a dict
+                of weights by name. None searches all full-text fields.
+            limit: The maximum number of results.
+
+        Raises:
+            QueryError: The query is invalid.
         """
         return self._timed("search", lambda text: self._search(text, fields, limit), text)
 
     @intercepted
     def watch(self, filter: Filter = None, since: int | ChangeEvent | None = None) -> Watch:
-        """Return an iterator of the changes made from now on, or after `since`: each once, in
-        order.
+        """Open a change stream, which yields each change to the collection once, in order.
 
-        filter: only changes after which the document matches; deletions are always included.
-        since: a sequence number or an event, valid across restarts. Raises HistoryLostError if that
-        part of the history has been discarded.
+        Args:
+            filter: Report only changes after which the document matches this filter. Deletions are
+                always reported.
+            since: Resume after this sequence number or event, which stays valid across restarts.
+                None starts with the next change.
+
+        Returns:
+            A `Watch`, which is an iterator of `ChangeEvent` objects.
+
+        Raises:
+            HistoryLostError: The changes after `since` are no longer available.
         """
         return self._backend.watch(self, filter, since)
 
@@ -557,14 +823,41 @@ class Collection(MutableMapping[str, Any]):
         array_filters: Objects | None = None,
         consistency: Level = None,
     ) -> Document | None:
-        """Atomically update the first matching document, as `update` does, and return it, or None.
-        No two callers get the same document in the same state.
+        """Atomically update the first matching document and return it.
 
-        upsert: if none matches, insert one made from the filter's equalities and the update.
-        return_new: return the document after the update, else before it (None after an insert).
-        ttl: seconds until it expires; None keeps its expiry. array_filters: the list elements that
-        $[name] selects in the update. fields: the paths to return, as for `find`, but without
-        expressions and `$`.
+        No two callers get the same document in the same state, so concurrent workers can use this
+        method to claim jobs.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            update: The fields to merge, update operators or a pipeline, as for `update`.
+            sort: The sort order, as for `find`.
+            upsert: If no document matches, insert one built from the filter's equality conditions
+                and the update.
+            return_new: Return the document as it is after the update. If False, return it as it was
+                before, or None if it was inserted.
+            fields: The fields to return, as for `find`, but without expressions and the positional
+                `$`.
+            ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The document, or None if none matched and `upsert` is False.
+
+        Raises:
+            QueryError: An argument is invalid.
+
+        Examples:
+            >>> import velocity
+            >>> jobs = velocity.open().create_collection("jobs")
+            >>> jobs["a"] = {"state": "waiting"}
+            >>> jobs.find_one_and_update({"state": "waiting"}, {"$set": {"state": "running"}}).id
+            'a'
+            >>> print(jobs.find_one({"state": "waiting"}))
+            None
         """
         part = None if fields is None else self._returned_part(fields)
         self._check_level(consistency, True)
@@ -580,8 +873,23 @@ class Collection(MutableMapping[str, Any]):
         fields: Iterable[str] | None = None,
         consistency: Level = None,
     ) -> Document | None:
-        """Atomically delete the first matching document and return it, or None. No two callers get
-        the same document. fields: as for find_one_and_update."""
+        """Atomically delete the first matching document and return it.
+
+        No two callers get the same document.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `find`.
+            fields: The fields to return, as for `find_one_and_update`.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The deleted document, or None if none matched.
+
+        Raises:
+            QueryError: An argument is invalid.
+        """
         part = None if fields is None else self._returned_part(fields)
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
@@ -601,15 +909,30 @@ class Collection(MutableMapping[str, Any]):
         array_filters: Objects | None = None,
         consistency: Level = None,
     ) -> int:
-        """Atomically update every matching document, as `update` does. Return their number.
+        """Atomically update all matching documents.
 
-        limit: update at most this many. Other writers wait while the batch is written: at most
-        50 ms for 10,000 documents, seconds for a million. upsert: if none matches, insert a
-        document made from the filter's equalities and the update, and count it. array_filters: the
-        list elements that $[name] selects. A document that begins to match during the call may be
-        missed. One that expires, is evicted or is deleted is skipped and not counted. If another
-        writer updates one of the documents, the call is retried. It raises ConflictError after 100
-        attempts.
+        Other writers wait while the batch is written: up to 50 ms for 10,000 documents, and seconds
+        for a million. A document that starts to match during the call may be missed. One that
+        expires, is evicted or is deleted during the call is skipped and not counted. If another
+        writer updates one of the documents, the call retries automatically.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            fields: The fields to merge, update operators or a pipeline, as for `update`.
+            limit: The maximum number of documents to update. None means no limit.
+            upsert: If no document matches, insert one built from the filter's equality conditions
+                and the update.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Returns:
+            The number of documents updated, or 1 if one was inserted.
+
+        Raises:
+            QueryError: An argument is invalid.
+            ConflictError: Concurrent writes caused 100 attempts to fail. Nothing was changed.
         """
         filter = self._plain_filter(filter)
         update = filtered_writes.CompiledUpdate(self, fields, filter, array_filters)
@@ -621,9 +944,19 @@ class Collection(MutableMapping[str, Any]):
     def delete_where(
         self, filter: Filter, *, limit: int | None = None, consistency: Level = None
     ) -> int:
-        """Atomically delete every matching document. Return their number.
+        """Atomically delete all matching documents, and return their number.
 
-        limit: delete at most this many; see update_where.
+        Concurrent writes are handled as in `update_where`.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            limit: The maximum number of documents to delete. None means no limit.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+
+        Raises:
+            QueryError: An argument is invalid.
+            ConflictError: Concurrent writes caused 100 attempts to fail. Nothing was changed.
         """
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
@@ -633,44 +966,83 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def column(self, path: str, filter: Filter = None) -> Any:
-        """Return the values at a path of all documents, or of the matching ones, as a numpy array.
+        """Return one field of the matching documents as a NumPy array.
 
-        Its type is int64, float64 (also for mixed ints and floats), bool, datetime64[us] (UTC),
-        fixed-width strings or Python objects. It is masked where the value is missing or None. The
-        path `_id` selects the ids. Requires numpy. Raises QueryError for an invalid path.
+        Requires `numpy`.
+
+        Args:
+            path: A field name or a dotted path. `_id` selects the ids.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+
+        Returns:
+            An array of `int64`, `float64` (also for a mix of integers and floats), `bool`,
+            `datetime64[us]` (UTC), fixed-width strings or Python objects. It is masked where the
+            value is missing or None.
+
+        Raises:
+            QueryError: The path is invalid.
         """
         return columns.column(path, *self._columnar(filter))
 
     @intercepted
     def to_arrow(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
-        """Return all documents, or the matching ones, as a pyarrow.Table of `_id` and `fields`.
+        """Return the matching documents as a `pyarrow.Table`, with their ids in the column `_id`.
 
-        fields: paths to include, or top-level fields with a leading "-" to exclude; by default all
-        top-level fields. Requires pyarrow. Raises QueryError if the values of a column have no
-        common Arrow type.
+        Requires `pyarrow`.
+
+        Args:
+            fields: The paths to include, or top-level fields with a leading `-` to omit. None
+                includes all top-level fields.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+
+        Raises:
+            QueryError: The values of a column have no common Arrow type.
         """
         return columns.to_arrow(fields, *self._columnar(filter))
 
     @intercepted
     def to_pandas(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
-        """Return the table of to_arrow as a pandas.DataFrame. Requires pandas and pyarrow."""
+        """Return the matching documents as a `pandas.DataFrame`.
+
+        Requires `pandas` and `pyarrow`.
+
+        Args:
+            fields: The columns, as for `to_arrow`.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+
+        Raises:
+            QueryError: The values of a column have no common Arrow type.
+        """
         columns.import_extra("pandas", "pandas")
         return self.to_arrow(fields, filter).to_pandas()
 
     @intercepted
     def put_arrow(self, data: Any, id_field: str = ID, *, timezone: str | None = None) -> int:
-        """Insert or replace a document for each row of a table. Return their number.
+        """Insert or replace one document for each row of a table.
 
-        data: any source of an Arrow stream, such as a pyarrow, polars or pandas table or a DuckDB
-        result. id_field: the column of the ids, strings or integers; it is also stored as a field,
-        unless it is `_id`. timezone: for timestamp columns without one, "UTC" or an offset such as
-        "+02:00". Rows are stored in batches of a few thousand. Raises SchemaError for a row that
-        cannot be stored; earlier rows may have been stored.
+        The call is not atomic: rows are stored in batches of up to a few thousand.
+
+        Args:
+            data: Any source of an Arrow stream, such as a PyArrow table, a Polars or pandas
+                DataFrame, or a DuckDB result.
+            id_field: The column that holds the ids, as strings or integers. It is also stored as a
+                field, unless it is `_id`.
+            timezone: The time zone for timestamp columns that have none: `"UTC"` or an offset such
+                as `"+02:00"`.
+
+        Returns:
+            The number of rows stored.
+
+        Raises:
+            SchemaError: A row cannot be stored. Earlier rows may have been stored.
         """
         return self._put_rows(lambda target: columns.put_arrow(target, data, id_field, timezone))
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
-        """All documents as an Arrow stream, for readers of the Arrow PyCapsule interface."""
+        """Export all documents as an Arrow stream, through the Arrow PyCapsule interface."""
         return self.to_arrow().__arrow_c_stream__(requested_schema)
 
     # --- shared steps; the core's methods call them when they leave their fast paths ---
@@ -680,16 +1052,18 @@ class Collection(MutableMapping[str, Any]):
         if consistency is None:
             return
         try:
-            wanted = Consistency(consistency)
+            requested = Consistency(consistency)
         except ValueError:
             raise ConsistencyError(
-                f"{consistency!r} is no consistency level; allowed: {choices(Consistency)}"
+                f"consistency must be one of {choices(Consistency)}, got {consistency!r:.80}"
+                + did_you_mean(consistency, (level.value for level in Consistency))
             ) from None
-        if wanted.level == self.level or (wanted.level < self.level and not write):
+        if requested.level == self.level or (requested.level < self.level and not write):
             return
-        rule = "writes use that level" if write else "reads use that level or a weaker one"
+        kind, weaker = ("write to", "") if write else ("read from", " or weaker")
         raise ConsistencyError(
-            f"collection {self.name!r} is {self.consistency.value}, not {wanted.value}: {rule}"
+            f"the consistency level of a {kind} collection {self.name!r} must be "
+            f"{self.consistency.value!r}{weaker}, got {requested.value!r}"
         )
 
     def _not_found(self, id: str) -> NotFoundError:
@@ -714,7 +1088,9 @@ class Collection(MutableMapping[str, Any]):
 
     def _swap_request(self, request: Any, consistency: Any) -> CASResult:
         if not isinstance(request, CASRequest):
-            raise SchemaError(f"an id must be a str, not {type(request).__name__}")
+            raise SchemaError(
+                f"id must be a string, got {request!r:.80} ({type(request).__name__})"
+            )
         return self.compare_and_swap(
             request.key,
             request.expected,
@@ -752,7 +1128,7 @@ class Collection(MutableMapping[str, Any]):
 
     @property
     def _wire_number(self) -> int:
-        """The same for clients, which get one number from all nodes of a cluster."""
+        """The `_number` for clients, which get one number from all nodes of a cluster."""
         return self._number
 
     @property
@@ -772,7 +1148,8 @@ class Collection(MutableMapping[str, Any]):
         return self._backend.intercept(Call(method, self, args, kwargs, function))
 
     def _transaction_scope(self) -> str | None:
-        """The collections of a transaction must have one scope. Raises if none may use this one."""
+        """Return the scope that all collections of a transaction must share, or raise if this
+        collection cannot be used in a transaction."""
         return None
 
     def _scan_arguments(
@@ -813,8 +1190,8 @@ class Collection(MutableMapping[str, Any]):
         return self._write_if(("rewrite", self, document.id, fields, ttl, document._stamp))
 
     def _claim_nowait(self, *args: Any, **kwargs: Any) -> Document | None:
-        """find_one_and_update, if it takes so little time that an event loop may run it. None means
-        that nothing was done."""
+        """Run find_one_and_update if it will not block an event loop. Return None if nothing was
+        done."""
         return None
 
     def _project(self, document: Document, project: Project) -> Document:

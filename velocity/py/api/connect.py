@@ -24,13 +24,27 @@ def connect(
     insecure: bool = False,
     tracing: bool = False,
 ) -> VelocityDB:
-    """Connect to a database that another process serves, or open a backend by its URL.
+    """Connect to a database server, or open a storage backend by its URL.
 
-    addresses: HOST:PORT or unix:PATH, where the next one is tried when one fails; or a single URL,
-    such as velocity://HOST:PORT. tls: the client's certificates, required for a non-loopback
-    address unless insecure=True. timeout: seconds to wait for a server; a call that it has accepted
-    may take longer. default: as in Config. tracing: as in Config. Raises UnavailableError if no
-    server responds, and ConfigError for an unknown URL scheme.
+    Args:
+        *addresses: One or more addresses, each `HOST:PORT` or `unix:PATH`. If one fails, the next
+            is tried. Alternatively a single URL, such as `velocity://HOST:PORT`.
+        tls: The client's certificates. Required for a non-loopback address, unless `insecure` is
+            True.
+        timeout: Seconds to wait for a server to respond. A call that the server has accepted may
+            take longer.
+        default: A function that converts an unsupported value to a supported one, as in
+            `json.dumps`.
+        insecure: Allow a non-loopback address without TLS, and so without encryption or
+            authentication.
+        tracing: Emit an OpenTelemetry span for each call.
+
+    Returns:
+        The database, with the same methods as one that is opened in this process.
+
+    Raises:
+        UnavailableError: No server responded.
+        ConfigError: An argument is invalid, or the URL scheme is unknown.
     """
     options = ConnectOptions(
         tls_setting(tls), seconds_setting("timeout", timeout), default, insecure
@@ -41,9 +55,11 @@ def connect(
     elif len(addresses) == 1:
         backend = backend_for_url(addresses[0], options)
     else:
-        raise ConfigError(f"connect takes one URL, got {len(addresses)} addresses")
+        raise ConfigError(f"a URL must be the only address, got {len(addresses)} addresses")
     try:
-        return VelocityDB(backend=backend, tracing=tracing)
+        db = VelocityDB(backend=backend, tracing=tracing)
     except BaseException:
         backend.close()
         raise
+    db._suggests_names = True
+    return db

@@ -1,13 +1,12 @@
-"""VelocityDB: an open database on any Backend, and the function that opens one.
+"""VelocityDB: an open database on any Backend.
 
 It caches one collection handle per name, and has every method of Collection with the collection's
-name as the first argument. Any thread may use it.
+name as the first argument.
 """
 
 from __future__ import annotations
 
 import dataclasses
-import functools
 import inspect
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -19,10 +18,13 @@ from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
     DuplicateKeyError,
+    NotFoundError,
     QueryError,
     SchemaError,
+    VelocityError,
 )
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.batch import apply_batch
 from velocity.py.api.cluster import Cluster
@@ -51,11 +53,13 @@ from velocity.py.schema.definition import Schema, schema_of
 P = ParamSpec("P")
 T = TypeVar("T")
 
+SUGGESTIONS_MAX = 100  # with more collections than this, a failed lookup suggests no name
+
 
 def _by_name(
     method: Callable[Concatenate[Collection, P], T],
 ) -> Callable[Concatenate[VelocityDB, str, P], T]:
-    """A method of Collection as one of the database, with the collection's name first."""
+    """Wrap a method of Collection as a database method that takes the collection's name first."""
     name = method.__name__
 
     def call(self: VelocityDB, collection: str, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -64,7 +68,7 @@ def _by_name(
 
     call.__name__, call.__qualname__ = name, f"VelocityDB.{name}"
     text = inspect.getdoc(method) or ""
-    call.__doc__ = f"Collection.{name} of the named collection.\n\n{text}".rstrip()
+    call.__doc__ = f"Call `Collection.{name}` on the named collection.\n\n{text}".rstrip()
     call.__signature__ = method_signature(  # type: ignore[attr-defined]
         method, first=("self", "collection")
     )
@@ -72,11 +76,20 @@ def _by_name(
 
 
 class VelocityDB:
-    """An open database, as `velocity.open` returns it: `db["users"]` is a collection, and
-    `db.get("users", "ada")` a document. Close it, or use it in a `with` block.
+    """An open database, as returned by `velocity.open` and `velocity.connect`.
 
-    backend: an open Backend to use instead of a config; closing the database closes it. tracing:
-    as in Config.
+    `db["users"]` returns a `Collection`, `"users" in db` tests whether it exists, and iteration
+    yields the names of all collections. Every method of `Collection` is also available here, with
+    the collection's name as the first argument: `db.get("users", "ada")`.
+
+    All methods are thread-safe. Call `close` when you are done, or use the database in a `with`
+    block.
+
+    Args:
+        config: The settings. None opens an in-memory database with the default settings.
+        *extra: Not accepted. A second positional argument raises `TypeError`.
+        backend: An open `Backend` to use instead of `config`. Closing the database closes it.
+        tracing: Emit an OpenTelemetry span for each call.
     """
 
     _assigned_config: Config | None = None
@@ -95,12 +108,14 @@ class VelocityDB:
         if config is None:
             config = Config()
         if not isinstance(config, Config):
-            raise ConfigError(f"config: wants a Config, not {type(config).__name__}")
+            raise ConfigError(f"config must be a Config, got {type(config).__name__}")
         self._tracer = Tracer() if tracing or config.tracing else None
         self._opened = backend_for_config(config) if backend is None else backend
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
+        # A cluster node wraps its own backends, and there a failed lookup is routine.
+        self._suggests_names = backend is None
         self._handles: dict[str, Collection] = {}
-        self._handles_lock = native_lock()  # held to change them; never across a call
+        self._handles_lock = native_lock()  # protects _handles; never held across a call
 
     def __enter__(self) -> VelocityDB:
         self._check_open()
@@ -150,12 +165,15 @@ class VelocityDB:
 
     @property
     def closed(self) -> bool:
-        """Whether this handle was closed."""
+        """Whether this handle has been closed."""
         return self._backend.closed
 
     def close(self) -> None:
-        """Close this handle. Closing the last handle of a directory syncs all writes and releases
-        the directory. A served database stays open on its server. Idempotent."""
+        """Close this handle. Calling it again does nothing.
+
+        Closing the last handle of a data directory syncs all writes and releases the directory.
+        Closing a client leaves the database open on its server.
+        """
         self._backend.close()
         self._forget_handles(list(self._handles))
 
@@ -170,25 +188,42 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
     ) -> Collection:
-        """Create a collection. Raises DuplicateKeyError if it exists, unless if_not_exists.
+        """Create a collection and return it.
 
-        schema: a Schema or its dict, which the documents must satisfy. An existing collection must
-        have the same schema (SchemaError).
+        Args:
+            name: The name of the collection.
+            schema: A `Schema` or its dict form, which all documents must satisfy. None allows any
+                fields.
+            consistency: The collection's consistency level, which cannot be changed later. None
+                selects the database's `default_consistency`.
+            if_not_exists: Return the collection if it already exists, instead of raising an error.
+
+        Raises:
+            DuplicateKeyError: The collection exists, and `if_not_exists` is False.
+            SchemaError: The name or the schema is invalid, or `schema` differs from that of the
+                existing collection.
+            ConsistencyError: `consistency` differs from the level of the existing collection.
         """
-        wanted = None if schema is None else schema_of(schema)
+        requested = None if schema is None else schema_of(schema)
         level = None if consistency is None else consistency_setting("consistency", consistency)
-        if self._backend.create_collection(name, wanted, level):
+        if self._backend.create_collection(name, requested, level):
             self._refresh_handle(name)
             return self.collection(name)
         if not if_not_exists:
-            raise DuplicateKeyError(f"there is a collection {name!r} already")
+            raise DuplicateKeyError(
+                f"collection {name!r} already exists. Pass if_not_exists=True to reuse it"
+            )
         collection = self._refresh_handle(name)
         if level is not None and collection.consistency is not level:
             raise ConsistencyError(
-                f"collection {name!r} is {collection.consistency.value}, not {level.value}"
+                f"collection {name!r} already exists with consistency level "
+                f"{collection.consistency.value!r}, not {level.value!r}"
             )
-        if wanted is not None and collection.schema != wanted:
-            raise SchemaError(f"collection {name!r} has another schema; evolve changes it")
+        if requested is not None and collection.schema != requested:
+            raise SchemaError(
+                f"collection {name!r} already exists with a different schema. "
+                "Use evolve() to change it"
+            )
         return self.collection(name)
 
     @overload
@@ -196,10 +231,18 @@ class VelocityDB:
     @overload
     def collection(self, name: str, type: type[T]) -> TypedCollection[T]: ...
     def collection(self, name: str, type: Any = None) -> Any:
-        """Return a collection's handle. Raises NotFoundError if there is none.
+        """Return an existing collection. `db[name]` is short for `db.collection(name)`.
 
-        type: a dataclass, pydantic model, msgspec Struct or TypedDict; documents are then instances
-        of it.
+        Args:
+            name: The name of the collection.
+            type: A dataclass, Pydantic model, msgspec `Struct` or `TypedDict` to use for the
+                documents.
+
+        Returns:
+            A `Collection`, or a `TypedCollection` if `type` is given.
+
+        Raises:
+            NotFoundError: The collection does not exist.
         """
         handle = self._handles.get(name) if isinstance(name, str) else None
         if handle is None or handle._stale:
@@ -217,10 +260,14 @@ class VelocityDB:
         return handle
 
     def _refresh_handle(self, name: str) -> Collection:
-        """Ask the backend. A cached handle stays if it belongs to the same collection."""
+        """Get a handle from the backend. Keep the cached one if it is for the same collection."""
         while True:
             before = self._handles.get(name) if isinstance(name, str) else None
-            handle = self._backend.collection(name)
+            try:
+                handle = self._backend.collection(name)
+            except NotFoundError as error:
+                self._suggest_name(error, name)
+                raise
             if self._tracer is not None:
                 handle = ProxyCollection(handle, self._tracer.trace)
             with self._handles_lock:
@@ -230,6 +277,17 @@ class VelocityDB:
                 if known is before:  # else another thread changed it, and either may be older
                     self._handles[name] = handle
                     return handle
+
+    def _suggest_name(self, error: NotFoundError, name: str) -> None:
+        """Append the nearest collection name to the message, unless a server has done so."""
+        if not self._suggests_names or "Did you mean" in str(error):
+            return
+        try:
+            names = self._backend.list_collections()
+        except VelocityError:  # must not replace the original error
+            return
+        if len(names) <= SUGGESTIONS_MAX:
+            error.args = (f"{error}{did_you_mean(name, names)}",)
 
     def _forget_handles(self, names: list[str]) -> None:
         with self._handles_lock:
@@ -244,9 +302,19 @@ class VelocityDB:
 
     @intercepted
     def drop_collection(self, name: str) -> None:
-        """Drop a collection with its documents. Raises NotFoundError if there is none."""
+        """Drop a collection with all its documents and indexes.
+
+        Args:
+            name: The name of the collection.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
         try:
             self._backend.drop_collection(name)
+        except NotFoundError as error:
+            self._suggest_name(error, name)
+            raise
         finally:
             self._forget_handles([name] if isinstance(name, str) else [])
 
@@ -256,18 +324,36 @@ class VelocityDB:
 
     _ipython_key_completions_ = list_collections
 
-    # --- several documents in one step ---
+    # --- batches and transactions ---
 
     @intercepted
     def batch(self, operations: Iterable[BatchOperation]) -> list[int]:
-        """Apply all operations atomically. Return the new version of each; for a delete, 1 if the
-        document existed."""
+        """Apply several writes atomically, in one or more collections.
+
+        If an operation fails, nothing is written.
+
+        Args:
+            operations: The writes, in order. Each one sees the effects of the earlier ones.
+
+        Returns:
+            One integer per operation: the document's new version; for a delete, 1 if the document
+            existed and otherwise 0; for an operation with a filter, the number of documents
+            affected.
+
+        Raises:
+            QueryError: An operation is invalid. The message gives its position, counting from 0.
+            DuplicateKeyError: The id of an insert already exists.
+            NotFoundError: A collection, or a document to update or replace, does not exist.
+        """
         return apply_batch(self, operations)
 
     @intercepted
     def transaction(self) -> Transaction:
-        """Begin a serializable transaction, for a `with` block. If the block's end raises
-        ConflictError, run it again."""
+        """Begin a serializable transaction, for use in a `with` block.
+
+        The transaction commits when the block ends. If the commit raises `ConflictError`, nothing
+        was written, and the block can be retried.
+        """
         self._check_open()
         return Transaction(self)
 
@@ -278,14 +364,34 @@ class VelocityDB:
         then: Iterable[BatchOperation] = (),
         otherwise: Iterable[BatchOperation] = (),
     ) -> TransactResult:
-        """Atomically apply `then` if all comparisons hold, and `otherwise` if one does not."""
+        """Atomically evaluate conditions and apply one of two lists of operations.
+
+        Unlike `transaction`, this call retries automatically after a conflict.
+
+        Args:
+            compare: The conditions, as `Compare` objects or dicts with the same keys.
+            then: The operations to apply if all conditions hold.
+            otherwise: The operations to apply if any condition fails.
+
+        Returns:
+            Whether the conditions held, and the result of each operation that was applied.
+
+        Raises:
+            QueryError: A condition or an operation is invalid.
+        """
         self._check_open()
         return transact(self, compare, then, otherwise)
 
     def query(self, query: Query, *, consistency: Consistency | str | None = None) -> QueryResult:
-        """Collection.find, with the arguments in one object."""
+        """Run `Collection.find` with the arguments in a `Query` object.
+
+        Args:
+            query: The name of the collection and the arguments of `find`.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+        """
         if not isinstance(query, Query):
-            raise QueryError(f"query: wants a Query, not {type(query).__name__}")
+            raise QueryError(f"query must be a Query, got {type(query).__name__}")
         return self.collection(query.collection).find(
             query.filter,
             query.sort,
@@ -296,33 +402,48 @@ class VelocityDB:
         )
 
     memoize = memoize
+    """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
 
     # --- administration ---
 
     @property
     def cluster(self) -> Cluster:
-        """The cluster that this node belongs to. Raises ConfigError if there is none."""
+        """The status and membership of the cluster that this database belongs to.
+
+        Raises:
+            ConfigError: The database is not part of a cluster.
+        """
         return self._backend.admin.cluster()
 
     @property
     def owner(self) -> int | None:
-        """The pid of the directory's owner, or None if there is none or it is unknown."""
+        """The process id of the data directory's owner, or None if it has none or is unknown."""
         return self._backend.admin.owner()
 
     @intercepted
     def flush(self) -> None:
-        """Return when every earlier write is on disk."""
+        """Wait until all earlier writes are synced to disk."""
         self._backend.admin.flush()
 
     def refresh(self, timeout: float = 5.0) -> None:
-        """With read_only, wait until this handle sees everything that any process has written so
-        far; otherwise do nothing. Raises UnavailableError after `timeout` seconds."""
+        """Wait until a read-only database sees everything that has been written so far.
+
+        This does nothing unless the database was opened with `read_only=True`.
+
+        Args:
+            timeout: The maximum time to wait, in seconds.
+
+        Raises:
+            UnavailableError: The timeout expired.
+        """
         self._backend.admin.refresh(seconds_setting("timeout", timeout))
 
     @intercepted
     def compact(self) -> int:
-        """Rewrite all files that hold garbage, and return the bytes reclaimed. Compaction also runs
-        automatically."""
+        """Rewrite all log files that contain garbage, and return the number of bytes reclaimed.
+
+        Compaction also runs automatically in the background.
+        """
         return self._backend.admin.compact()
 
     @intercepted
@@ -333,16 +454,25 @@ class VelocityDB:
         *,
         progress: Callable[[int], object] | None = None,
     ) -> BackupReport:
-        """Write a consistent snapshot to one file, while writes continue.
+        """Write a consistent snapshot of the database to a file, while writes continue.
 
-        An existing file is replaced once the new one is complete. since: an earlier backup, for an
-        incremental one. A `since` from another history gives a full backup; one from another
-        database raises BackupError. progress: called with the number of documents so far.
+        Args:
+            file: The path of the backup. An existing file is replaced only when the new one is
+                complete.
+            since: The path of an earlier backup on which to base an incremental backup. If the
+                database's history has diverged from that backup, a full backup is written instead.
+            progress: A function that is called with the number of documents written so far.
+
+        Returns:
+            A report that describes the backup.
+
+        Raises:
+            BackupError: `since` is a backup of a different database.
         """
         return self._backend.admin.backup(file, since, progress)
 
     def stats(self) -> Stats:
-        """Return the counters of documents, memory, disk, cache and log."""
+        """Return statistics on documents, memory, disk, the cache and the write-ahead log."""
         stats = self._backend.admin.stats()
         return dataclasses.replace(stats, extra=with_aliases(stats.extra))
 
@@ -352,62 +482,104 @@ class VelocityDB:
         return dataclasses.replace(health, checks=with_aliases(health.checks))
 
     def calls(self) -> dict[str, dict[str, Any]]:
-        """Return the number and the latency of calls, by kind.
+        """Return call counts and latency histograms, by kind of call.
 
-        Counting begins with the first call of this method or of metrics(). "count" includes all
-        calls. "seconds" and "times" cover those that were timed: their sum, and how many took at
-        most 256 ns, 512 ns and so on, doubling. "sync" describes the syncs of the log.
+        Counting starts with the first call of this method or of `metrics`. The kind `"sync"`
+        describes the syncs of the write-ahead log. Each kind has a dict with these keys:
+
+        - `count`: the number of calls.
+        - `seconds`: the total duration of the calls that were timed.
+        - `times`: a histogram of those calls. The upper bounds of its buckets start at 256 ns and
+          double.
         """
         return self._backend.admin.calls()
 
     def slow_queries(self) -> list[dict[str, Any]]:
-        """Return the latest queries that took at least `slow_query` seconds, the newest first."""
+        """Return the most recent queries that took at least `slow_query` seconds, newest first."""
         return self._backend.admin.slow_queries()
 
     def metrics(self) -> Metrics:
-        """Return a collector of the database's metrics, for a prometheus-client registry."""
+        """Return a collector of the database's metrics, for a `prometheus_client` registry."""
         return Metrics(self)
 
     # --- the methods of Collection ---
 
     get = _by_name(Collection.get)
+    """Return a document by its id. See `Collection.get`."""
     get_many = _by_name(Collection.get_many)
+    """Return several documents by their ids. See `Collection.get_many`."""
     insert = _by_name(Collection.insert)
+    """Insert a new document. See `Collection.insert`."""
     insert_many = _by_name(Collection.insert_many)
+    """Insert several documents atomically. See `Collection.insert_many`."""
     add = _by_name(Collection.add)
+    """Insert a document under a generated id. See `Collection.add`."""
     put = _by_name(Collection.put)
+    """Insert or replace a document. See `Collection.put`."""
     put_many = _by_name(Collection.put_many)
+    """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = _by_name(Collection.update)
+    """Change fields of an existing document. See `Collection.update`."""
     replace = _by_name(Collection.replace)
+    """Replace all fields of an existing document. See `Collection.replace`."""
     delete = _by_name(Collection.delete)
+    """Delete a document. See `Collection.delete`."""
     delete_many = _by_name(Collection.delete_many)
+    """Delete several documents atomically. See `Collection.delete_many`."""
     scan = _by_name(Collection.scan)
+    """Iterate over documents in id order. See `Collection.scan`."""
     count = _by_name(Collection.count)
+    """Count the documents that match a filter. See `Collection.count`."""
     find = _by_name(Collection.find)
+    """Return the documents that match a filter. See `Collection.find`."""
     find_one = _by_name(Collection.find_one)
+    """Return the first matching document, or None. See `Collection.find_one`."""
     find_one_and_update = _by_name(Collection.find_one_and_update)
+    """Atomically update and return the first match. See `Collection.find_one_and_update`."""
     find_one_and_delete = _by_name(Collection.find_one_and_delete)
+    """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = _by_name(Collection.distinct)
+    """Return the distinct values of a field. See `Collection.distinct`."""
     explain = _by_name(Collection.explain)
+    """Run a query and report its plan. See `Collection.explain`."""
     update_where = _by_name(Collection.update_where)
+    """Atomically update all matching documents. See `Collection.update_where`."""
     delete_where = _by_name(Collection.delete_where)
+    """Atomically delete all matching documents. See `Collection.delete_where`."""
     evolve = _by_name(Collection.evolve)
+    """Change the collection's schema. See `Collection.evolve`."""
     aggregate = _by_name(Collection.aggregate)
+    """Run an aggregation pipeline. See `Collection.aggregate`."""
     keys = _by_name(Collection.keys)
+    """Return a view of the ids. See `Collection.keys`."""
     values = _by_name(Collection.values)
+    """Return a view of the documents. See `Collection.values`."""
     items = _by_name(Collection.items)
+    """Return a view of the `(id, document)` pairs. See `Collection.items`."""
     pop = _by_name(Collection.pop)
+    """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = _by_name(Collection.popitem)
+    """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
     setdefault = _by_name(Collection.setdefault)
+    """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
     clear = _by_name(Collection.clear)
+    """Delete all documents of the collection. See `Collection.clear`."""
     watch = _by_name(Collection.watch)
+    """Open a change stream. See `Collection.watch`."""
     create_index = _by_name(Collection.create_index)
+    """Build an index on one or more fields. See `Collection.create_index`."""
     drop_index = _by_name(Collection.drop_index)
+    """Drop an index. See `Collection.drop_index`."""
     search = _by_name(Collection.search)
+    """Run a full-text search. See `Collection.search`."""
     column = _by_name(Collection.column)
+    """Return one field as a NumPy array. See `Collection.column`."""
     to_arrow = _by_name(Collection.to_arrow)
+    """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = _by_name(Collection.to_pandas)
+    """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = _by_name(Collection.put_arrow)
+    """Store one document for each row of a table. See `Collection.put_arrow`."""
     _claim_nowait = _by_name(Collection._claim_nowait)
 
     def compare_and_swap(
@@ -421,13 +593,13 @@ class VelocityDB:
         ttl: TimeToLive | None = None,
         consistency: Consistency | str | None = None,
     ) -> CASResult:
-        """Collection.compare_and_swap of the named collection."""
+        """Write a document if it is as expected. See `Collection.compare_and_swap`."""
         return self.collection(collection).compare_and_swap(
             id, expected, value, expected_version, replace, ttl, consistency
         )
 
     def indexes(self, collection: str) -> list[IndexInfo]:
-        """Collection.indexes of the named collection."""
+        """Return the indexes of the named collection. See `Collection.indexes`."""
         return self.collection(collection).indexes
 
 
@@ -438,17 +610,3 @@ def _may_intercept(backend: type[Backend]) -> bool:
 
 def _identity(handle: Collection) -> tuple[Backend, int]:
     return handle._backend, handle._number
-
-
-def _opens(make_config: Callable[P, Config]) -> Callable[P, VelocityDB]:
-    @functools.wraps(make_config)
-    def open(*args: P.args, **kwargs: P.kwargs) -> VelocityDB:
-        return VelocityDB(make_config(*args, **kwargs))
-
-    return open
-
-
-open = _opens(Config)
-open.__name__ = open.__qualname__ = "open"
-open.__module__ = __name__
-open.__doc__ = f"Open a database: VelocityDB(Config(...)).\n\n{inspect.getdoc(Config) or ''}"

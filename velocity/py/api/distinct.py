@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | None) -> list[Any]:
     if not isinstance(field, str):
-        raise TypeError(f"field: wants a path, not {type(field).__name__}")
+        raise TypeError(f"field must be a string, got {type(field).__name__}")
     check_path("field", field)
     filter = collection._plain_filter(filter)
     found: dict[bytes, Any] = {}

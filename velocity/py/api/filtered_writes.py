@@ -1,7 +1,7 @@
 """Writes that depend on what they read: update operators, claims and writes by filter.
 
-Each reads documents, computes the change, and writes it on the condition that their stamps are
-unchanged. After a conflict it starts again.
+Each reads documents, computes the change, and writes it on the condition that their commit
+timestamps are unchanged. After a conflict it retries.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from velocity.py.language.upsert import new_document
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
-ROUNDS_MAX = 100  # attempts at a batch of all matches, before concurrent writers win
-EXACT_MAX = 3  # attempts that read again when a document has gone, before it is skipped
+ROUNDS_MAX = 100  # attempts to write all matches before raising ConflictError
+EXACT_MAX = 3  # attempts that search again if a match was removed, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that allows no other write between search and insert
 
 Filter = Mapping[str, Any]
@@ -159,8 +159,8 @@ def _write_matches(
 ) -> int:
     """Write each matching document in one batch, and retry if one has changed.
 
-    Documents that are gone by then are skipped. When the limit has left out other matches, the
-    first attempts retry instead, so that those take their places.
+    Documents that have been removed by then are skipped. If the limit has excluded other matches,
+    the first attempts retry instead, so that those matches replace them.
     """
     most, backend = checked_count("limit", limit), collection._backend
 
@@ -180,8 +180,9 @@ def _write_matches(
         if (count := len(results) - results.count(0)) or not truncated:
             return count
     raise ConflictError(
-        f"collection {collection.name!r}: in each of {ROUNDS_MAX} attempts another writer changed "
-        "a document that matches; nothing was changed: write fewer at once, or try again"
+        f"cannot write the matching documents in {collection.name!r}: all {ROUNDS_MAX} attempts "
+        "conflicted with concurrent writes. Nothing was changed. Retry, or pass limit to write "
+        "fewer documents at a time"
     )
 
 

@@ -12,9 +12,16 @@ from velocity.py.api.methods import Call, Method, intercepted
 
 
 class CollectionHandle(Collection):
-    """A collection of any backend. Subclass it and override a method to push it down.
+    """A `Collection` implemented on the primitives of any backend.
 
-    number: distinguishes the collection from earlier and later ones of the same name.
+    To push a call down to the storage, subclass it and override that method.
+
+    Args:
+        backend: The backend that stores the collection.
+        name: The name of the collection.
+        number: A number that distinguishes the collection from earlier and later ones of the same
+            name.
+        level: The consistency level, as in `Consistency.level`.
     """
 
     def __init__(self, backend: Backend, name: str, number: int, level: int = 0) -> None:
@@ -23,8 +30,8 @@ class CollectionHandle(Collection):
 
     def __reduce__(self) -> Any:
         raise TypeError(
-            f"collection {self.name!r} belongs to an open database and cannot be pickled. Send the "
-            "database's path or address and the name, and open it there"
+            f"collection {self.name!r} belongs to an open database and cannot be pickled. Pass the "
+            "database's path or address and the collection's name to the other process instead"
         )
 
     @property
@@ -48,7 +55,7 @@ class CollectionHandle(Collection):
 
 
 class ProxyCollection(CollectionHandle):
-    """Passes each call of another handle to a function, which runs or refuses it."""
+    """Passes each call of another handle to a function, which runs or rejects it."""
 
     # Collection implements these with `get` and `delete`, which report no missing document.
     __getitem__ = intercepted(Collection.__getitem__)

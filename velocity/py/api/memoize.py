@@ -42,7 +42,14 @@ _DONE.set_result(None)
 
 
 class CacheInfo(NamedTuple):
-    """The result of a memoized function's cache_info(), as in functools."""
+    """The cache statistics of a memoized function, as in `functools.lru_cache`.
+
+    Attributes:
+        hits: The number of calls that returned a cached result.
+        misses: The number of calls that ran the function.
+        maxsize: Always None, because the database's limits apply.
+        currsize: The number of results in the collection.
+    """
 
     hits: int
     misses: int
@@ -51,14 +58,17 @@ class CacheInfo(NamedTuple):
 
 
 class Memoized(Protocol, Generic[P, R]):
-    """A function whose results are cached."""
+    """A function whose results are cached, as returned by `VelocityDB.memoize`."""
 
     @property
     def __wrapped__(self) -> Callable[P, R]: ...
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
     def __get__(self, instance: Any, owner: Any = None) -> Callable[..., R]: ...
-    def cache_info(self) -> CacheInfo: ...
-    def cache_clear(self) -> None: ...
+    def cache_info(self) -> CacheInfo:
+        """Return the cache statistics."""
+
+    def cache_clear(self) -> None:
+        """Delete all results in the function's collection, and reset the statistics."""
 
 
 class _Computation(NamedTuple):
@@ -96,8 +106,8 @@ class _ResultCache:
             return ids_of(args, kwargs)
         except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
             raise TypeError(
-                f"{self.name}: its arguments cannot be told apart ({error}); give memoize a "
-                "function that makes a key of them: key=lambda ...: ..."
+                f"cannot build a cache key from the arguments of {self.name}: {error}. "
+                "Pass key= to memoize, with a function that returns a picklable key"
             ) from error
 
     def found(self, ids: list[str]) -> list[Any]:
@@ -121,7 +131,7 @@ class _ResultCache:
             if computation is not None and computation.pid != os.getpid():  # inherited across fork
                 computation = None
             if computation is not None and computation.owner == owner:
-                raise RecursionError(f"{self.name}: calls itself with the same arguments")
+                raise RecursionError(f"{self.name} calls itself with the same arguments")
             if computation is not None:
                 return computation.done
             if self.ended != ended:
@@ -144,7 +154,7 @@ class _ResultCache:
         except MemoryLimitError:
             return result  # too large to cache
         except SchemaError as error:
-            raise SchemaError(f"{self.name}: its result cannot be kept: {error}") from None
+            raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
         codec = Codec()
         return codec.decode(codec.encode(fields))[_RESULT]
 
@@ -164,8 +174,8 @@ def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
         return db.create_collection(collection, if_not_exists=True)
     if db.capabilities.writes_may_wait:
         raise ConfigError(
-            f"collection: None is not possible for {name}, since its results outlive this program; "
-            "allowed: the name of a collection for them"
+            f"memoize requires a collection name for {name}, because this database keeps the "
+            "results after the program exits. Pass collection='...'"
         )
     number = 1
     while True:  # functions with the same name must not share results
@@ -245,13 +255,35 @@ def memoize(
     collection: str | None = None,
     key: Callable[..., Any] | None = None,
 ) -> Any:
-    """Decorator that caches the results of a function or coroutine in this database.
+    """Cache the results of a function or coroutine function in this database.
+
+    Use it as a decorator, with or without arguments. If several threads or tasks call the function
+    with the same arguments concurrently, one computes the result and the others wait for it.
+    Results must be values that a document can store. Exceptions are not cached.
 
     Args:
-        ttl: Time to live of a result, in seconds or as a timedelta.
-        collection: Name of the collection for the results. Required unless the database is in
-            memory. Functions that use the same collection share results.
-        key: Function that builds the cache key from the call's arguments.
+        function: The function to decorate. Generator functions are not supported.
+        ttl: Time to live of a result, in seconds or as a `timedelta`. None means no expiry.
+        collection: The name of the collection for the results, which is created if necessary.
+            Required unless the database is in memory. Functions that use the same collection share
+            results.
+        key: A function that builds the cache key from the call's arguments. By default, the key
+            consists of all arguments, which must be picklable.
+
+    Returns:
+        The decorated function, which also has `cache_info` and `cache_clear`.
+
+    Raises:
+        ConfigError: `collection` is required but was not given.
+
+    Examples:
+        >>> import velocity
+        >>> db = velocity.open()
+        >>> @db.memoize(ttl=60)
+        ... def square(n):
+        ...     return n * n
+        >>> square(3), square(3), square.cache_info().hits
+        (9, 9, 1)
     """
     db: Any = getattr(self, "_sync", self)  # unwrap a velocity.aio database
     if function is None:
@@ -267,9 +299,9 @@ def _memoized(
     key: Callable[..., Any] | None,
 ) -> Any:
     if not callable(function) or isinstance(function, type):
-        raise TypeError(f"memoize: wants a function, not {function!r}")
+        raise TypeError(f"memoize requires a function, got {function!r:.80}")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError(f"memoize: {function!r} is a generator, which is used up; return a list")
+        raise TypeError(f"cannot memoize the generator {function!r}. Return a list instead")
     cache = _ResultCache(db, function, ttl, collection, key)
     call: Any
     if inspect.iscoroutinefunction(function):

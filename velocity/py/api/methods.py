@@ -1,8 +1,8 @@
 """The method table: every call of a database or a collection, and how it may be treated.
 
-The server, the client's retries, the replicated log, tracing and refusals all read this table. A
-method is only reachable over the network if it has a wire name here. Wire names and keyword
-arguments are stored in the Raft log and sent by released clients, so they never change.
+The server, the client's retries, the replicated log, tracing and read-only checks all use this
+table. A method is reachable over the network only if it has a wire name here. Wire names and
+keyword arguments are stored in the Raft log and sent by released clients, so they never change.
 """
 
 from __future__ import annotations
@@ -18,32 +18,42 @@ T = TypeVar("T")
 
 
 class Target(Enum):
-    """What a method is called on."""
+    """The object that a method is called on: `DATABASE` or `COLLECTION`."""
 
     DATABASE = "database"
     COLLECTION = "collection"
 
 
 class Access(Enum):
-    """What a method does to the data."""
+    """The effect of a method on the data.
 
-    READ = "read"  # changes nothing, so it may be sent again
-    WRITE = "write"  # refused where the data cannot be changed
-    ADMIN = "admin"  # changes no documents, but is not sent again
+    Attributes:
+        READ: It changes nothing, so it may be retried.
+        WRITE: It changes data, so a read-only database rejects it.
+        ADMIN: It changes no documents, but is not retried.
+    """
+
+    READ = "read"
+    WRITE = "write"
+    ADMIN = "admin"
 
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """One row of the table.
+    """The description of one database or collection method, as listed in `METHODS`.
 
     Attributes:
-        wire: The name in the wire protocol and the Raft log; None if the call is never sent.
-        push_down: A remote backend sends the whole call. Otherwise the method runs locally, on the
-            backend's primitives.
-        atomic: Reads and writes in one step, which an eventual collection cannot do.
-        changes_catalog: Changes the collections, a schema or the indexes.
-        traced: Makes a span when tracing is on.
-        internal: Exists only in the protocol; the handles have no attribute of this name.
+        target: The object that the method is called on.
+        name: The name of the method.
+        wire: Its name in the wire protocol and the Raft log, or None if the call is never sent.
+        access: Its effect on the data.
+        push_down: Whether a remote backend sends the entire call. Otherwise the method runs
+            locally, on the backend's primitives.
+        atomic: Whether it reads and writes atomically, which an eventual collection cannot do.
+        changes_catalog: Whether it changes the set of collections, a schema or the indexes.
+        traced: Whether it emits a span when tracing is enabled.
+        is_property: Whether it is a property.
+        internal: Whether it exists only in the protocol, and not as an attribute of the handles.
     """
 
     target: Target
@@ -58,12 +68,25 @@ class Method:
     internal: bool = False
 
     def invoke(self, handle: object, /, *args: Any, **kwargs: Any) -> Any:
-        """Call the handle's method of this name, or read its property."""
+        """Call this method on a handle, or read this property, and return the result.
+
+        Args:
+            handle: The database or the collection.
+            *args: The positional arguments of the call.
+            **kwargs: The keyword arguments of the call.
+        """
         attribute = getattr(handle, self.name)
         return attribute if self.is_property else attribute(*args, **kwargs)
 
     def only_reads(self, arguments: Iterable[Any]) -> bool:
-        """Whether a call changes nothing. A pipeline must visibly have no $out or $merge."""
+        """Return True if a call with these arguments changes nothing.
+
+        A call of `aggregate` qualifies only if its pipeline is a list or tuple of mappings without
+        `$out` and `$merge`.
+
+        Args:
+            arguments: The values of the call's arguments.
+        """
         if self.name != "aggregate":
             return self.access is Access.READ
         pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
@@ -145,7 +168,7 @@ _TABLE = (
     Method(_DB, "list_collections", "list_collections", _READ),
     Method(_DB, "create_collection", "_create_collection", _WRITE, changes_catalog=True),
     Method(_DB, "drop_collection", "drop_collection", _WRITE, changes_catalog=True),
-    # Several documents in one step
+    # Batches and transactions
     Method(_DB, "batch", "batch", _WRITE, **_ONE_CALL),
     Method(_DB, "transact", "transact", _WRITE, **_ATOMIC),
     Method(_DB, "transaction", None, _WRITE, atomic=True),
@@ -174,6 +197,7 @@ _TABLE = (
 )
 
 METHODS = {method.name: method for method in _TABLE}
+"""The `Method` that describes each database and collection method, by name."""
 WIRE_METHODS = {method.wire: method for method in _TABLE if method.wire is not None}
 
 # The Raft log also carries the writes of eventual collections. No client may send this call.
@@ -181,16 +205,24 @@ MERGE = "_merge"
 
 
 class Call(NamedTuple):
-    """A call of a public method that has not run yet."""
+    """A pending call of a public method, as passed to `Backend.intercept`.
+
+    Attributes:
+        method: The description of the method.
+        handle: The `VelocityDB` or `Collection` that it was called on.
+        args: The positional arguments.
+        kwargs: The keyword arguments.
+        function: The standard implementation.
+    """
 
     method: Method
-    handle: Any  # the VelocityDB or the Collection
+    handle: Any
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
     function: Callable[..., Any]
 
     def run(self) -> Any:
-        """Run the standard implementation."""
+        """Run the standard implementation and return its result."""
         return self.function(self.handle, *self.args, **self.kwargs)
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
@@ -34,7 +35,14 @@ _REMOTE = "velocity.py.client.remote:open_remote"
 
 @dataclass(frozen=True)
 class ConnectOptions:
-    """The keyword arguments of velocity.connect that concern the backend."""
+    """The keyword arguments of `velocity.connect` that are passed to a backend's factory.
+
+    Attributes:
+        tls: The client's certificates, or None.
+        timeout: Seconds to wait for a server to respond.
+        default: A function that converts an unsupported value to a supported one, or None.
+        insecure: Whether a non-loopback address may be used without TLS.
+    """
 
     tls: TLSConfig | None = None
     timeout: float = 5.0
@@ -90,10 +98,16 @@ _factories: dict[str, Factory] = {"velocity": _velocity_url}
 
 
 def register_backend(scheme: str, factory: Factory) -> None:
-    """Have velocity.connect("scheme://...") call factory(url, options).
+    """Register a backend, so that `velocity.connect` can open URLs with its scheme.
 
-    An installed package uses an entry point in the group "velocity.backends" instead. Raises
-    ConfigError if the scheme is invalid or has another factory.
+    An installed package can declare an entry point in the group `velocity.backends` instead.
+
+    Args:
+        scheme: The URL scheme, without `://`. It is case-insensitive.
+        factory: A function that takes the URL and a `ConnectOptions`, and returns an open backend.
+
+    Raises:
+        ConfigError: An argument is invalid, or the scheme is registered with a different factory.
     """
     if not isinstance(scheme, str) or not _SCHEME.fullmatch(scheme):
         raise ConfigError(f"scheme must be a URL scheme other than 'unix', got {scheme!r}")
@@ -126,10 +140,10 @@ def _installed(scheme: str) -> Factory:
     """Errors name only the scheme: the rest of a URL may contain a password."""
     found = {point.value: point for point in _entry_points() if point.name.lower() == scheme}
     if not found:
-        known = ", ".join(sorted(_schemes()))
+        known = sorted(_schemes())
         raise ConfigError(
-            f"unknown URL scheme {scheme!r}: expected one of {known}. Install the package that "
-            "provides its backend"
+            f"unknown URL scheme {scheme!r}: expected one of {', '.join(known)}"
+            + (did_you_mean(scheme, known) or ". Install the package that provides its backend")
         )
     if len(found) > 1:
         raise ConfigError(

@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 def checked_object(what: str, fields: Any, default: Default | None) -> Mapping[str, Any]:
-    """Return the argument as a mapping of storable values. Of a Document these are its current
-    `fields`, except that what is expected of it is what was read."""
+    """Return the argument as a mapping of storable values. For a Document, these are its current
+    `fields`, or its fields as they were read if `what` is "expected"."""
     if isinstance(fields, Document):
         fields = fields.to_dict() if what == "expected" else fields.fields
     known: Mapping[str, Any] = plain(fields, default)
     if not is_object(known):
-        raise SchemaError(f"{what}: wants an object, not {type(fields).__name__}")
+        raise SchemaError(f"{what} must be a dict, got {type(fields).__name__}")
     return known
 
 
@@ -45,7 +45,7 @@ class Swap:
         self.version = plain(expected_version)
         if self.version is not None and not is_integer(self.version):
             kind = type(self.version).__name__
-            raise SchemaError(f"expected_version must be an int, not {kind}")
+            raise SchemaError(f"expected_version must be an integer, got {kind}")
 
     def holds(self, document: Document | None) -> bool:
         """Whether the document is as expected."""
@@ -68,16 +68,14 @@ def checked_swap(collection: Collection, request: CASRequest) -> Swap:
     id, value, expected, ttl = request.key, request.value, request.expected, request.ttl
     backend = collection._backend
     if value is None:
-        raise SchemaError(
-            "compare_and_swap needs a value: the fields to set when the document is as expected"
-        )
+        raise SchemaError("compare_and_swap requires value, the fields to write on a match")
     value = as_object("value", value, backend.default)
     expected = None if expected is None else as_object("expected", expected, backend.default)
     swap = Swap(expected, value, request.expected_version, request.replace, backend.default)
     if swap.version is not None and not 0 <= swap.version < 2**64:
         raise SchemaError(
-            "expected_version must be a version, or 0 when the document must not exist, "
-            f"not {swap.version}"
+            "expected_version must be between 0 (the document must not exist) and 2**64-1, "
+            f"got {swap.version}"
         )
     validate_ops(
         backend,

@@ -1,4 +1,4 @@
-"""transact: conditions and two branches of operations in one atomic step, like etcd's Txn."""
+"""transact: conditions and two branches of operations, applied atomically, like etcd's Txn."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError
 from velocity._core.foreign import plain
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
 from velocity.py.api.batch import WRITES, apply_plain, checked, perform
 from velocity.py.api.batch_transaction import BatchTransaction
@@ -31,7 +32,7 @@ def transact(
 ) -> TransactResult:
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
-        raise QueryError(f"compare: an iterable is wanted, not {type(compare).__name__}")
+        raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
     conditions = [_condition(item, position) for position, item in enumerate(compare)]
     branches = checked(otherwise, _KINDS), checked(then, _KINDS)
     if _needs_reading(branches):
@@ -81,25 +82,28 @@ def _condition(item: Compare | Mapping[str, Any], position: int) -> Compare:
     if not isinstance(item, Compare) and isinstance(item, Mapping):
         unknown = [name for name in item if name not in _NAMES]
         if unknown:
-            raise QueryError(f"{where}: unknown {unknown[0]!r}; known: {', '.join(_NAMES)}")
+            raise QueryError(
+                f"{where}: unknown key {unknown[0]!r:.80}, expected one of {', '.join(_NAMES)}"
+                + did_you_mean(unknown[0], _NAMES)
+            )
         missing = [name for name in ("collection", "id") if name not in item]
         if missing:
-            raise QueryError(f"{where}: {missing[0]!r} is missing")
+            raise QueryError(f"{where}: the key {missing[0]!r} is missing")
         item = Compare(**item)
     if not isinstance(item, Compare):
-        raise QueryError(f"{where}: wants a Compare or a mapping, not {type(item).__name__}")
+        raise QueryError(f"{where}: expected a Compare or a dict, got {type(item).__name__}")
     for name, value in (("collection", item.collection), ("id", item.id)):
         if not isinstance(value, str):
-            raise QueryError(f"{where}: {name} wants a string, not {type(value).__name__}")
+            raise QueryError(f"{where}: {name} must be a string, got {type(value).__name__}")
     if item.fields is None and item.version is None and item.exists is None:
-        raise QueryError(f"{where}: says nothing to compare: fields, version or exists")
+        raise QueryError(f"{where}: at least one of fields, version and exists is required")
     if item.fields is not None and not is_object(item.fields):
-        raise QueryError(f"{where}: fields wants an object, not {type(item.fields).__name__}")
+        raise QueryError(f"{where}: fields must be a dict, got {type(item.fields).__name__}")
     item = replace(item, fields=plain(item.fields), version=plain(item.version))
     if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
-        raise QueryError(f"{where}: version wants a whole number, not {item.version!r}")
+        raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
     if not isinstance(item.exists, (bool, type(None))):
-        raise QueryError(f"{where}: exists wants True or False, not {item.exists!r}")
+        raise QueryError(f"{where}: exists must be a boolean, got {item.exists!r:.80}")
     return item
 
 

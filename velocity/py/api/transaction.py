@@ -56,10 +56,28 @@ class _State(NamedTuple):
 
 
 class Transaction:
-    """Reads and writes on any collections, committed atomically when the `with` block succeeds.
+    """A serializable transaction over one or more collections.
 
-    For example: `with db.transaction() as tx: tx.update("users", "ada", {"age": 37})`. If the
-    commit raises ConflictError, nothing was written: retry the transaction.
+    Start one with `VelocityDB.transaction` and use it in a `with` block. It commits when the block
+    ends, and rolls back if the block raises an exception. Writes are buffered until the commit, and
+    the transaction's own reads see them. Only calls on the transaction belong to it: a call on a
+    `Collection` inside the block takes effect immediately and is not rolled back.
+
+    Transactions are optimistic and hold no locks. If another writer changes data that the
+    transaction has read, the commit raises `ConflictError` and writes nothing. Retry the entire
+    block in that case. Only one thread at a time may use a transaction.
+
+    Examples:
+        >>> import velocity
+        >>> db = velocity.open()
+        >>> accounts = db.create_collection("accounts")
+        >>> accounts["ada"] = {"balance": 100}
+        >>> with db.transaction() as tx:
+        ...     balance = tx.get("accounts", "ada")["balance"]
+        ...     version = tx.update("accounts", "ada", {"balance": balance - 30})
+        ...     version = tx.put("accounts", "bob", {"balance": 30})
+        >>> accounts["ada"]["balance"], accounts["bob"]["balance"]
+        (70, 30)
     """
 
     _search_check = "unchanged"  # the condition on a collection that was searched
@@ -93,13 +111,20 @@ class Transaction:
             self.rollback()
 
     def commit(self) -> None:
-        """Validate all reads and apply all writes atomically. On ConflictError, retry."""
+        """Apply all writes atomically and end the transaction.
+
+        A `with` block calls this method when it ends without an exception.
+
+        Raises:
+            ConflictError: Another writer changed data that the transaction had read. Nothing was
+                written.
+        """
         self._commit()
 
     def _commit(self) -> list[int]:
         """Commit, and return the backend's result for each write."""
         self._check_active()
-        self._ended = "was committed"
+        self._ended = "has already been committed"
         ops: list[Op] = []
         for handle, count in self._counts.values():
             ops.append((self._search_check, handle, None, None, None, count))
@@ -119,23 +144,39 @@ class Transaction:
         return handle
 
     def rollback(self) -> None:
-        """Discard the writes. Any later call on the transaction raises VelocityError."""
+        """Discard all writes and end the transaction. Later calls raise `VelocityError`."""
         self._check_active()
-        self._ended = "was rolled back"
+        self._ended = "has been rolled back"
 
     def get(self, collection: str, id: str, default: Any = None) -> Any:
-        """Return the document, including this transaction's writes, or `default`."""
+        """Return the document with this id, or `default` if it does not exist.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id.
+            default: The value to return if the document does not exist.
+        """
         document = _for_caller(self._state(collection, id))
         return default if document is None else document
 
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
-        """Like Collection.get_many, including this transaction's writes."""
+        """Return the documents with these ids, in order, with None for each missing one.
+
+        Args:
+            collection: The name of the collection.
+            ids: The ids of the documents.
+        """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
-            raise SchemaError(f"get_many takes an iterable of ids, not {type(ids).__name__}")
+            raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
         return [_for_caller(self._state(collection, id)) for id in ids]
 
     def contains(self, collection: str, id: str) -> bool:
-        """Return whether the document exists."""
+        """Return True if the document exists.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id.
+        """
         return self._state(collection, id).document is not None
 
     def insert(
@@ -146,14 +187,33 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """Like Collection.insert. DuplicateKeyError is raised here, not at the commit."""
+        """Insert a new document, and return the version that it will have.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+
+        Raises:
+            DuplicateKeyError: The id already exists. This call raises it, not the commit.
+        """
         id, fields = id_and_fields(id, fields)
         if self._state(collection, id).document is not None:
-            raise DuplicateKeyError(f"collection {collection!r} has a document {id!r} already")
+            raise DuplicateKeyError(
+                f"document {id!r} already exists in collection {collection!r}. Use put() or "
+                "update() to change it"
+            )
         return self._write("insert", collection, id, fields, ttl)
 
     def add(self, collection: str, fields: Fields, *, ttl: TimeToLive | None = None) -> str:
-        """Insert under a new id, and return that id."""
+        """Insert a document under a generated id, and return that id.
+
+        Args:
+            collection: The name of the collection.
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+        """
         id = new_id()
         self.insert(collection, id, fields, ttl=ttl)
         return id
@@ -166,7 +226,14 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """Insert or replace, and return the version it will have. Also put(name, document)."""
+        """Insert or replace a document, and return the version that it will have.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The document's fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+        """
         id, fields = id_and_fields(id, fields)
         return self._write("put", collection, id, fields, ttl)
 
@@ -178,7 +245,17 @@ class Transaction:
         *,
         ttl: TimeToLive | None = None,
     ) -> int:
-        """Like Collection.replace. NotFoundError is raised here, not at the commit."""
+        """Replace all fields of a document, and return the version that it will have.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id, or a `Document`, which supplies both the id and the fields.
+            fields: The new fields.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+
+        Raises:
+            NotFoundError: The document does not exist. This call raises it, not the commit.
+        """
         id, fields = id_and_fields(id, fields)
         self._require_document(collection, id)
         return self._write("replace", collection, id, fields, ttl)
@@ -192,7 +269,20 @@ class Transaction:
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int:
-        """Like Collection.update, on the document as this transaction sees it."""
+        """Change fields of a document, and return the version that it will have.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id.
+            fields: The fields to merge, update operators or a pipeline, as for `Collection.update`.
+            ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+
+        Raises:
+            NotFoundError: The document does not exist.
+            QueryError: The update is invalid.
+        """
         if isinstance(fields, (list, tuple)):
             changes: Any = plain(fields, self._db._backend.default)
         else:
@@ -204,7 +294,12 @@ class Transaction:
         return self._write("rewrite", collection, id, change.apply(old, id), ttl)
 
     def delete(self, collection: str, id: str) -> bool:
-        """Delete a document. Return True if it existed."""
+        """Delete a document. Return True if it existed.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id.
+        """
         if self._state(collection, id).document is None:
             return False
         self._delete(collection, id)
@@ -220,7 +315,20 @@ class Transaction:
         replace: bool = False,
         ttl: TimeToLive | None = None,
     ) -> CASResult:
-        """Like Collection.compare_and_swap, on the document as this transaction sees it."""
+        """Write a document if it has the expected fields or version.
+
+        Like `Collection.compare_and_swap`, on the document as this transaction sees it.
+
+        Args:
+            collection: The name of the collection.
+            id: The document's id, or a `CASRequest` that holds the remaining arguments.
+            expected: Fields that the document must have, with equal values. A missing field equals
+                None.
+            value: The fields to write if the comparison succeeds. Required.
+            expected_version: The version that the document must have, or 0 if it must not exist.
+            replace: Replace all fields with `value` instead of merging it into the document.
+            ttl: Time to live, as for `Collection.compare_and_swap`.
+        """
         if isinstance(id, CASRequest):
             return self.compare_and_swap(collection, *vars(id).values())
         document, version = self._state(collection, id)
@@ -240,9 +348,18 @@ class Transaction:
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[Document]:
-        """Like Collection.scan, including the writes made so far.
+        """Iterate over documents in id order, including the transaction's writes so far.
 
-        Any other writer's change to the collection before the commit is a conflict.
+        After this call, any change to the collection by another writer makes the commit fail with
+        `ConflictError`.
+
+        Args:
+            collection: The name of the collection.
+            prefix: Include only ids that start with this string.
+            start: The lower bound of the ids, inclusive.
+            end: The upper bound of the ids, exclusive.
+            reverse: Iterate in descending order.
+            limit: The maximum number of documents to return. None means no limit.
         """
         handle = self._record_count(collection)
         count_max = checked_count("limit", limit)
@@ -261,7 +378,20 @@ class Transaction:
         offset: int = 0,
         fields: Iterable[str] | None = None,
     ) -> QueryResult:
-        """Like Collection.find, including the writes made so far. Conflicts as for `scan`."""
+        """Return the matching documents, including the transaction's writes so far.
+
+        After this call, any change to the collection by another writer makes the commit fail with
+        `ConflictError`.
+
+        Args:
+            collection: The name of the collection.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `Collection.find`.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+            fields: The fields to return, as for `Collection.find`.
+        """
         self._record_count(collection)
         handle = self._db.collection(collection)
         written = self._written.get(collection)
@@ -281,11 +411,28 @@ class Transaction:
         *,
         fields: Iterable[str] | None = None,
     ) -> Document | None:
-        """Return the first document that `find` would return, or None."""
+        """Return the first document that `find` would return, or None.
+
+        Args:
+            collection: The name of the collection.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `Collection.find`.
+            fields: The fields to return, as for `Collection.find`.
+        """
         return next(iter(self.find(collection, filter, sort, 1, 0, fields)), None)
 
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
-        """Like Collection.count, including the writes made so far. Conflicts as for `scan`."""
+        """Return the number of matching documents, including the transaction's writes so far.
+
+        After this call, any change to the collection by another writer makes the commit fail with
+        `ConflictError`.
+
+        Args:
+            collection: The name of the collection.
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+        """
         self._record_count(collection)
         total = self._db.collection(collection).count(filter)
         written = self._written.get(collection)
@@ -301,7 +448,7 @@ class Transaction:
 
     def _check_active(self) -> None:
         if self._ended:
-            raise VelocityError(f"the transaction {self._ended}: start another")
+            raise VelocityError(f"the transaction {self._ended}. Start a new one")
 
     def _record_count(self, collection: str) -> Collection:
         """Record the change count; call this before the read that it guards. An earlier count is
@@ -334,7 +481,9 @@ class Transaction:
         found = _State(document, document.version)
         read = self._read.setdefault((collection, document.id), found).document
         if read is None or read._stamp != document._stamp:
-            raise ConflictError(f"{collection} {document.id!r} changed while it was read")
+            raise ConflictError(
+                f"document {document.id!r} in {collection!r} was changed by a concurrent write"
+            )
 
     def _require_document(self, collection: str, id: str) -> Document:
         document = self._state(collection, id).document
@@ -371,8 +520,8 @@ def common_scope(scope: str | None, collection: Collection) -> str | None:
     own = collection._transaction_scope()
     if scope not in (None, own):
         raise ConsistencyError(
-            f"collection {collection.name!r} is {own}: a transaction uses replicated "
-            f"collections or local ones, not both, and this one has used {scope} ones"
+            f"a transaction cannot use both replicated and local collections: {collection.name!r} "
+            f"is {own}, and the transaction has already used a {scope} collection"
         )
     return own
 

@@ -20,7 +20,13 @@ Update = Mapping[str, Any] | Sequence[Mapping[str, Any]]  # fields, operators or
 
 @dataclass(frozen=True)
 class TypedResult(Generic[T]):
-    """The result of a typed find: the instances, and their ids in the same order."""
+    """The result of `TypedCollection.find`. It supports iteration and `len`.
+
+    Attributes:
+        documents: The matching documents, as instances of the collection's type.
+        ids: Their ids, in the same order.
+        has_more: Whether more documents match beyond `limit`.
+    """
 
     documents: list[T]
     ids: list[str]
@@ -34,11 +40,28 @@ class TypedResult(Generic[T]):
 
 
 class TypedCollection(MutableMapping[str, T]):
-    """The Collection methods that accept or return documents. Use `untyped` for the others.
+    """A collection that stores and returns instances of an application's type.
 
-    Reads and writes raise SchemaError for a document that is not valid for the type. Fields that
-    the type does not declare are ignored, and are lost if the instance is written back. Fields
-    excluded by `fields` take the type's default, so they must have one.
+    Get one with `db.collection(name, type=...)`. It is a mutable mapping from ids to instances, and
+    has the methods of `Collection` that accept or return documents.
+
+    Reads and writes raise `SchemaError` for a document that is not valid for the type. Stored
+    fields that the type does not declare are ignored, and are lost if the instance is written back.
+
+    Attributes:
+        untyped: The underlying `Collection`, for all other methods and for access to a document's
+            id, version and timestamps.
+        type: The type of the instances.
+
+    Examples:
+        >>> import dataclasses, velocity
+        >>> @dataclasses.dataclass
+        ... class User:
+        ...     name: str
+        >>> db = velocity.open()
+        >>> db.create_collection("users")["ada"] = {"name": "Ada"}
+        >>> db.collection("users", type=User)["ada"]
+        User(name='Ada')
     """
 
     def __init__(self, collection: Collection, type: type[T]) -> None:
@@ -64,7 +87,7 @@ class TypedCollection(MutableMapping[str, T]):
             return instance
         except (TypeError, ValueError, RecursionError) as error:
             raise SchemaError(
-                f"collection {self.untyped.name!r}, {which} is no {self.type.__name__}: {error}"
+                f"{which} in {self.untyped.name!r} is not a valid {self.type.__name__}: {error}"
             ) from error
 
     def _fields(self, value: T, id: str | None = None) -> Any:
@@ -75,7 +98,7 @@ class TypedCollection(MutableMapping[str, T]):
         """
         fields = self._plain(value)
         if self._default is written:
-            self._instance(fields, "what was given" if id is None else f"document {id!r}")
+            self._instance(fields, "the new document" if id is None else f"document {id!r}")
         return fields
 
     def _pairs(self, pairs: Iterable[tuple[str, T]]) -> Iterator[tuple[str, Any]]:
@@ -103,27 +126,85 @@ class TypedCollection(MutableMapping[str, T]):
         return id in self.untyped
 
     def get(self, id: str) -> T | None:  # type: ignore[override]
+        """Return the instance with this id, or None if it does not exist.
+
+        Args:
+            id: The document's id.
+        """
         return self._convert_optional(self.untyped.get(id))
 
     def get_many(self, ids: Iterable[str]) -> list[T | None]:
+        """Return the instances with these ids, in order, with None for each missing one.
+
+        Args:
+            ids: The ids of the documents.
+        """
         return [self._convert_optional(document) for document in self.untyped.get_many(ids)]
 
     def insert(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
+        """Insert a new document and return its version, which is 1.
+
+        Args:
+            id: The document's id.
+            value: The instance to store.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+
+        Raises:
+            DuplicateKeyError: A document with this id already exists.
+        """
         return int(self._writer.insert(id, self._fields(value, id), ttl=ttl))
 
     def add(self, value: T, *, ttl: TimeToLive | None = None) -> str:
+        """Insert a document under a generated id, and return that id.
+
+        Args:
+            value: The instance to store.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+        """
         return str(self._writer.add(self._fields(value), ttl=ttl))
 
     def put(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
+        """Insert or replace a document, and return its new version.
+
+        Args:
+            id: The document's id.
+            value: The instance to store.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+        """
         return int(self._writer.put(id, self._fields(value, id), ttl=ttl))
 
     def replace(self, id: str, value: T, *, ttl: TimeToLive | None = None) -> int:
+        """Replace an existing document, and return its new version.
+
+        Args:
+            id: The document's id.
+            value: The instance to store.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+
+        Raises:
+            NotFoundError: The document does not exist.
+        """
         return int(self._writer.replace(id, self._fields(value, id), ttl=ttl))
 
     def insert_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+        """Insert several new documents atomically, and return their number.
+
+        Args:
+            pairs: `(id, instance)` pairs.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+
+        Raises:
+            DuplicateKeyError: One of the ids already exists. Nothing was written.
+        """
         return int(self._writer.insert_many(self._pairs(pairs), ttl=ttl))
 
     def put_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+        """Insert or replace several documents atomically, and return their number.
+
+        Args:
+            pairs: `(id, instance)` pairs.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+        """
         return int(self._writer.put_many(self._pairs(pairs), ttl=ttl))
 
     def update(  # type: ignore[override]
@@ -134,11 +215,30 @@ class TypedCollection(MutableMapping[str, T]):
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int:
+        """Atomically change fields of an existing document, and return its new version.
+
+        The result is not validated against the type until the document is read.
+
+        Args:
+            id: The document's id.
+            fields: The fields to merge, update operators or a pipeline, as for `Collection.update`.
+            ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+
+        Raises:
+            NotFoundError: The document does not exist.
+        """
         return self.untyped.update(
             id, self._plain(fields), ttl=ttl, array_filters=self._plain(array_filters)
         )
 
     def delete(self, id: str) -> bool:
+        """Delete a document. Return True if it existed.
+
+        Args:
+            id: The document's id.
+        """
         return self.untyped.delete(id)
 
     def scan(
@@ -149,6 +249,15 @@ class TypedCollection(MutableMapping[str, T]):
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[T]:
+        """Iterate over instances in id order. Like `Collection.scan`, this is not a snapshot.
+
+        Args:
+            prefix: Include only ids that start with this string.
+            start: The lower bound of the ids, inclusive.
+            end: The upper bound of the ids, exclusive.
+            reverse: Iterate in descending order.
+            limit: The maximum number of documents to return. None means no limit.
+        """
         return _TypedScan(self, self.untyped.scan(prefix, start, end, reverse, limit))
 
     def find(
@@ -159,6 +268,17 @@ class TypedCollection(MutableMapping[str, T]):
         offset: int = 0,
         fields: Iterable[str] | None = None,
     ) -> TypedResult[T]:
+        """Return the matching instances and their ids.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `Collection.find`.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+            fields: The fields to read, as for `Collection.find`. Omitted fields need a default
+                value in the type.
+        """
         found = self.untyped.find(self._plain(filter), sort, limit, offset, fields)
         documents = found.documents
         ids = [each.id for each in documents]
@@ -171,6 +291,15 @@ class TypedCollection(MutableMapping[str, T]):
         *,
         fields: Iterable[str] | None = None,
     ) -> T | None:
+        """Return the first matching instance, or None if there is none.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `Collection.find`.
+            fields: The fields to read, as for `Collection.find`. Omitted fields need a default
+                value in the type.
+        """
         return self._convert_optional(
             self.untyped.find_one(self._plain(filter), sort, fields=fields)
         )
@@ -182,6 +311,15 @@ class TypedCollection(MutableMapping[str, T]):
         *,
         fields: Iterable[str] | None = None,
     ) -> T | None:
+        """Atomically delete the first matching document and return it, or None.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            sort: The sort order, as for `Collection.find`.
+            fields: The fields to read, as for `Collection.find`. Omitted fields need a default
+                value in the type.
+        """
         found = self.untyped.find_one_and_delete(self._plain(filter), sort, fields=fields)
         return self._convert_optional(found)
 
@@ -197,6 +335,23 @@ class TypedCollection(MutableMapping[str, T]):
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> T | None:
+        """Atomically update the first matching document and return it, or None.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+            update: The fields to merge, update operators or a pipeline, as for `Collection.update`.
+            sort: The sort order, as for `Collection.find`.
+            upsert: If no document matches, insert one built from the filter's equality conditions
+                and the update.
+            return_new: Return the document as it is after the update. If False, return it as it was
+                before, or None if it was inserted.
+            fields: The fields to read, as for `Collection.find`. Omitted fields need a default
+                value in the type.
+            ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
+            array_filters: Filters that select the list elements for `$[name]` in the update's
+                paths.
+        """
         found = self.untyped.find_one_and_update(
             self._plain(filter),
             self._plain(update),
@@ -210,6 +365,12 @@ class TypedCollection(MutableMapping[str, T]):
         return self._convert_optional(found)
 
     def count(self, filter: Mapping[str, Any] | None = None) -> int:
+        """Return the number of documents that match a filter.
+
+        Args:
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+                documents.
+        """
         return self.untyped.count(self._plain(filter))
 
 

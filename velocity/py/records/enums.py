@@ -6,7 +6,17 @@ from enum import Enum
 
 
 class StorageMode(str, Enum):
-    """Where documents are stored and when a write returns; see docs/operations/durability.md."""
+    """Where documents are stored, and when a write reaches the disk.
+
+    Every argument that takes a storage mode also accepts its string, such as `"memory-first"`.
+
+    Attributes:
+        MEMORY_ONLY: All documents are in memory, and nothing is written to disk.
+        MEMORY_FIRST: All documents are in memory and in a write-ahead log on disk.
+        HYBRID: Documents are on disk, with a cache of `cache_size` in memory.
+        PERSISTENT: Like `HYBRID`, and a write is guaranteed to have reached the operating system
+            when it returns.
+    """
 
     MEMORY_ONLY = "memory-only"
     MEMORY_FIRST = "memory-first"
@@ -18,17 +28,28 @@ class StorageMode(str, Enum):
 
     @property
     def durable(self) -> bool:
-        """Whether there is a data directory."""
+        """Whether this mode stores documents in a data directory."""
         return self is not StorageMode.MEMORY_ONLY
 
     @property
     def bounded(self) -> bool:
-        """Whether memory is only a cache of `cache_size` over the log."""
+        """Whether this mode keeps only a cache of `cache_size` in memory."""
         return self in (StorageMode.HYBRID, StorageMode.PERSISTENT)
 
 
 class Consistency(str, Enum):
-    """What a read may see and when a write returns, weakest first. A single node meets all."""
+    """The consistency level of a collection or a read, from weakest to strongest.
+
+    The levels differ only in a cluster: a single node satisfies all of them. Every argument that
+    takes a level also accepts its string, such as `"strong"`.
+
+    Attributes:
+        LOCAL: The collection is not replicated. A read uses the node's own copy.
+        EVENTUAL: Writes are replicated in the background, and the last write wins.
+        QUORUM: Like `STRONG`, but `quorum_size` can make a write wait for more than a majority.
+        STRONG: A write returns when a majority of the nodes has it on disk, and a read on any node
+            sees all acknowledged writes.
+    """
 
     LOCAL = "local"
     EVENTUAL = "eventual"
@@ -40,14 +61,20 @@ class Consistency(str, Enum):
 
     @property
     def level(self) -> int:
-        """0 for the weakest. This number is stored with each collection: never change it."""
+        """The level as a number, from 0 for `LOCAL` to 3 for `STRONG`."""
         return _LEVELS.index(self)
 
     @classmethod
     def of_level(cls, level: int) -> Consistency:
+        """Return the consistency level with this number.
+
+        Args:
+            level: A number from 0 to 3, as returned by `level`.
+        """
         return _LEVELS[level]
 
 
+# The positions are stored with each collection: never change them.
 _LEVELS = (Consistency.LOCAL, Consistency.EVENTUAL, Consistency.QUORUM, Consistency.STRONG)
 
 

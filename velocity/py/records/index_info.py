@@ -8,7 +8,14 @@ from typing import Any, NamedTuple
 
 
 class IndexDefinition(NamedTuple):
-    """The checked arguments of create_index. Each field is a path and a direction, 1 or -1."""
+    """The validated arguments of `Collection.create_index`.
+
+    Attributes:
+        name: The name of the index.
+        fields: `(path, direction)` pairs, where the direction is 1 (ascending) or -1 (descending).
+        unique: Whether the index rejects duplicate values.
+        where: The filter of a partial index, or None.
+    """
 
     name: str
     fields: list[tuple[str, int]]
@@ -23,17 +30,27 @@ def signed_fields(fields: list[tuple[str, int]]) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class IndexInfo:
-    """One index of a collection. In `fields`, as for create_index, "-" means descending."""
+    """The definition and size of an index, as listed by `Collection.indexes`.
+
+    Attributes:
+        name: The name of the index.
+        fields: The indexed paths. A leading `-` means descending order.
+        unique: Whether the index rejects duplicate values.
+        where: The filter of a partial index, or None.
+        multikey: Whether a document may have a list in one of the indexed fields.
+        entries: The number of entries.
+        memory: The memory that the index uses, in bytes.
+    """
 
     name: str
     fields: tuple[str, ...]
     unique: bool
     where: Mapping[str, Any] | None
-    multikey: bool  # a document may have a list in one of the fields
+    multikey: bool
     entries: int
-    memory: int  # bytes
+    memory: int
 
     @property
     def bytes_per_entry(self) -> float:
-        """Memory per entry, including its key."""
+        """The average memory per entry in bytes, including its key."""
         return self.memory / self.entries if self.entries else 0.0

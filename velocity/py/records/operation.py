@@ -12,16 +12,22 @@ from velocity.py.language.operators import has_operators
 
 @dataclass(frozen=True)
 class BatchOperation:
-    """One operation of a batch or of `transact`.
+    """One operation of `VelocityDB.batch` or `VelocityDB.transact`.
 
     Attributes:
-        kind: "insert", "put", "update", "replace" or "delete"; in `transact` also "get".
-        fields: The fields to write. Not allowed for "delete" and "get".
-        ttl: Seconds until the document expires. None means never; an update keeps the expiry.
-        filter: Used instead of `id` to update, replace or delete up to `limit` matching documents.
-            The result is their number.
-        upsert: If nothing matches, insert a document, which counts as one.
-        array_filters: The list elements that $[name] selects in an update.
+        kind: `"insert"`, `"put"`, `"update"`, `"replace"` or `"delete"`. `transact` also accepts
+            `"get"`.
+        collection: The name of the collection.
+        id: The document's id. Required unless `filter` is given.
+        fields: The fields to write. An update also accepts operators or a pipeline. Not allowed for
+            `"delete"` and `"get"`.
+        ttl: Time to live, in seconds or as a `timedelta`. None means no expiry, except that an
+            update keeps the current one.
+        filter: Selects the documents to update, replace or delete, instead of `id`. The result of
+            the operation is their number.
+        limit: The maximum number of documents that `filter` selects. None means no limit.
+        upsert: Insert a document if `filter` matches none. The result is then 1.
+        array_filters: Filters that select the list elements for `$[name]` in an update's paths.
     """
 
     kind: str

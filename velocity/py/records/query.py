@@ -9,7 +9,16 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Query:
-    """The arguments of Collection.find as one object, for VelocityDB.query."""
+    """The arguments of `Collection.find` as one object, for `VelocityDB.query`.
+
+    Attributes:
+        collection: The name of the collection.
+        filter: A MongoDB-style filter. An empty one matches all documents.
+        sort: The sort order, such as `"-age"`. None leaves the order unspecified.
+        limit: The maximum number of documents to return. None means no limit.
+        offset: The number of matching documents to skip.
+        fields: The paths to return. None returns all fields.
+    """
 
     collection: str
     filter: Mapping[str, Any] = field(default_factory=dict)

@@ -19,7 +19,16 @@ def known_fields(kind: Any, named: Mapping[str, Any]) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class CASRequest:
-    """The arguments of one compare-and-swap; see Collection.compare_and_swap."""
+    """The arguments of `Collection.compare_and_swap` as one object.
+
+    Attributes:
+        key: The document's id.
+        expected: Fields that the document must have, with equal values.
+        value: The fields to write if the comparison succeeds.
+        expected_version: The version that the document must have, or 0 if it must not exist.
+        replace: Replace all fields with `value` instead of merging it into the document.
+        ttl: Time to live, in seconds or as a `timedelta`.
+    """
 
     key: str
     expected: Fields | None = None
@@ -31,13 +40,17 @@ class CASRequest:
 
 @dataclass(frozen=True)
 class Compare:
-    """A condition of `transact`. Every attribute that is given must hold.
+    """A condition of `VelocityDB.transact` on one document.
+
+    At least one of `fields`, `version` and `exists` is required. All that are given must hold.
 
     Attributes:
-        fields: Values that the document must have. A missing field equals None, and an absent
-            document never matches.
-        version: The document's version, or 0 if it must be absent.
-        exists: Whether the document must exist.
+        collection: The name of the collection.
+        id: The document's id.
+        fields: Fields that the document must have, with equal values. A missing field equals None.
+            A document that does not exist never matches.
+        version: The version that the document must have, or 0 if it must not exist.
+        exists: True if the document must exist, or False if it must not.
     """
 
     collection: str
@@ -49,12 +62,13 @@ class Compare:
 
 @dataclass(frozen=True)
 class TransactResult:
-    """The result of `transact`.
+    """The result of `VelocityDB.transact`.
 
     Attributes:
-        succeeded: Whether every comparison held.
-        results: One per operation of the branch taken: the version for a write, a bool for a
-            delete, and the Document or None for a "get".
+        succeeded: Whether all conditions held.
+        results: One result per operation that was applied: the new version for a write, whether the
+            document existed for a delete, the `Document` or None for a `"get"`, and the number of
+            documents for an operation with a filter.
     """
 
     succeeded: bool
@@ -76,12 +90,13 @@ def level_of(text: str) -> Level:
 
 @dataclass(frozen=True)
 class Health:
-    """The results of the health checks.
+    """The results of the health checks, as returned by `VelocityDB.health`.
 
     Attributes:
-        ok: Whether no check reports an error.
-        checks: Each check's result by name: "ok", possibly with a remark; "warning: " and a problem
-            that needs action; or an error.
+        ok: Whether no check reports an error. Warnings do not affect it.
+        checks: The result of each check, by name. A result starts with `ok` if the check passed,
+            and with `warning: ` if it found a problem that needs attention. Any other text is an
+            error.
     """
 
     ok: bool
@@ -89,18 +104,22 @@ class Health:
 
     @classmethod
     def of(cls, checks: dict[str, str]) -> Health:
-        """Build it from the checks' results."""
+        """Build a `Health` from the results of the checks.
+
+        Args:
+            checks: The result of each check, by name.
+        """
         return cls(all(level_of(text) is not Level.ERROR for text in checks.values()), checks)
 
 
 @dataclass(frozen=True)
 class VerifyReport:
-    """The result of a verification.
+    """The result of `velocity.verify`.
 
     Attributes:
-        ok: Whether there are no errors.
+        ok: Whether no errors were found.
         records: The number of records read.
-        errors: The errors, each with its file and offset.
+        errors: A message for each error, with its file and offset.
     """
 
     ok: bool
@@ -110,12 +129,12 @@ class VerifyReport:
 
 @dataclass(frozen=True)
 class RepairReport:
-    """The result of a repair.
+    """The result of `velocity.repair`.
 
     Attributes:
-        ok: Whether nothing was lost.
+        ok: Whether no data was lost.
         documents: The number of documents in the new database.
-        lost: A message for each loss, identifying a document or a byte range of a file.
+        lost: A message for each loss, which identifies a document or a byte range of a file.
     """
 
     ok: bool
@@ -125,7 +144,29 @@ class RepairReport:
 
 @dataclass(frozen=True)
 class Stats:
-    """Counters of one open database. Sizes are in bytes, and uptime is in seconds."""
+    """The statistics of an open database, as returned by `VelocityDB.stats`.
+
+    Attributes:
+        collections: The number of collections.
+        documents: The number of documents in all collections.
+        memory_usage: The memory in use, in bytes.
+        disk_usage: The disk space in use, in bytes.
+        uptime: Seconds since the database was opened.
+        cache_hits: The number of reads that found the document in memory, in the `hybrid` and
+            `persistent` modes and with `evict=True`.
+        cache_misses: The number of reads that went to disk or, with `evict=True`, found nothing.
+        cache_hit_ratio: Hits as a fraction of hits and misses, or 0 if there were none.
+        garbage_ratio: The fraction of the write-ahead log that is garbage.
+        live_bytes: The size of the log's live records.
+        garbage_bytes: The size of the log's obsolete records, which compaction can reclaim.
+        segments: The number of log files.
+        sequence: The sequence number of the last batch of writes.
+        durable_sequence: The sequence number up to which all batches are synced to disk.
+        expired: The number of expired documents that have been removed.
+        compactions: The number of compactions.
+        extra: Additional counters, by name.
+        lag: Seconds since this handle was last up to date with the owner or the cluster's leader.
+    """
 
     collections: int = 0
     documents: int = 0
@@ -134,21 +175,27 @@ class Stats:
     uptime: float = 0.0
     cache_hits: int = 0
     cache_misses: int = 0
-    cache_hit_ratio: float = 0.0  # 0 before the first lookup
-    garbage_ratio: float = 0.0  # the fraction of the log that is garbage
+    cache_hit_ratio: float = 0.0
+    garbage_ratio: float = 0.0
     live_bytes: int = 0
     garbage_bytes: int = 0
     segments: int = 0
-    sequence: int = 0  # of the last batch
-    durable_sequence: int = 0  # all batches up to this one are on disk
+    sequence: int = 0
+    durable_sequence: int = 0
     expired: int = 0
     compactions: int = 0
-    extra: dict[str, Any] = field(default_factory=dict)  # the core's other counters
-    lag: float = 0.0  # seconds since this handle was last caught up with the owner or leader
+    extra: dict[str, Any] = field(default_factory=dict)
+    lag: float = 0.0
 
     @classmethod
     def of(cls, counters: Mapping[str, Any], uptime: float) -> Stats:
-        """Build it from the engine's counters. Those without a field go into `extra`."""
+        """Build a `Stats` from a backend's counters.
+
+        Args:
+            counters: The counters by name. Those that are not attributes of `Stats` go into
+                `extra`.
+            uptime: Seconds since the database was opened.
+        """
         named = {f.name for f in fields(cls)} - {"uptime", "cache_hit_ratio", "extra"}
         known = {name: value for name, value in counters.items() if name in named}
         extra = {name: value for name, value in counters.items() if name not in named}

@@ -10,12 +10,13 @@ from velocity._core.document import Document
 
 @dataclass(frozen=True)
 class SearchHit:
-    """A document that matches a full-text search.
+    """One result of `Collection.search`. `hit[name]` returns a field of the document.
 
     Attributes:
-        score: The relevance; higher is better. Comparable only within one search.
-        highlights: For each field with matching words, the passage that has the most, as escaped
-            HTML with those words in <b>.
+        document: The matching document.
+        score: Its relevance, where higher is better. Scores are comparable only within one search.
+        highlights: For each field with matching words, the passage that contains the most. It is
+            escaped HTML, with those words in `<b>` tags.
     """
 
     document: Document
@@ -24,6 +25,7 @@ class SearchHit:
 
     @property
     def id(self) -> str:
+        """The document's id."""
         return self.document.id
 
     def __getitem__(self, name: str) -> Any:

@@ -9,7 +9,7 @@ from velocity._core.engine import QueryResult
 
 
 class Stale(NamedTuple):
-    """Such a result as sent to a client, which passes it to `stale`."""
+    """A result and its staleness, as sent to a client, which passes them to `stale`."""
 
     seconds: float
     found: Any

@@ -1,0 +1,110 @@
+"""open: opens a database in this process."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn
+
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.cluster import ClusterConfig
+from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, Config
+from velocity.py.records.enums import Consistency, StorageMode
+
+
+# The parameters are those of Config, repeated so that editors can show them.
+def open(
+    data_dir: str | bytes | os.PathLike[str] | None = None,
+    *,
+    storage_mode: StorageMode | str = _BY_DIRECTORY,
+    default_consistency: Consistency | str = Consistency.LOCAL,
+    cache_size: float | str = CACHE_SIZE,
+    max_memory: int | str | None = None,
+    evict: bool = False,
+    sync_writes: bool = False,
+    flush_interval: float = 0.05,
+    replication_factor: int = 3,
+    quorum_size: int | None = None,
+    cluster: ClusterConfig | Mapping[str, Any] | None = None,
+    create: bool = True,
+    lock_timeout: float = 0,
+    read_only: bool = False,
+    share: bool = False,
+    timeout: float = 5.0,
+    default: Callable[[Any], Any] | None = None,
+    tracing: bool = False,
+    slow_query: float | None = None,
+    **unknown: NoReturn,
+) -> VelocityDB:
+    """Open or create a database. Without `data_dir`, it is kept in memory.
+
+    This is short for `VelocityDB(Config(...))`.
+
+    Args:
+        data_dir: The data directory. None or `":memory:"` keeps all data in memory.
+        storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`. The default
+            is `"memory-first"` with a data directory, and `"memory-only"` without one.
+        default_consistency: The consistency level of new collections that do not specify one.
+        cache_size: The size of the cache in the `hybrid` and `persistent` modes and with
+            `read_only`, in megabytes (100 by default) or as a string such as `"2GiB"`.
+        max_memory: The memory limit in the `memory-only` and `memory-first` modes, in bytes or as
+            a string such as `"64MB"`. A write that would exceed it raises `MemoryLimitError`.
+        evict: At `max_memory`, evict the least used documents instead of rejecting writes.
+            Requires an in-memory database.
+        sync_writes: Return from a write only after fsync, so that it survives a power failure.
+        flush_interval: The maximum number of seconds of writes that a crash can lose in the
+            `memory-first` and `hybrid` modes.
+        replication_factor: The number of replicas in a cluster.
+        quorum_size: The size of a quorum in a cluster. None means a majority.
+        cluster: The settings that make this process a node of a cluster.
+        create: Create the database if it does not exist.
+        lock_timeout: Seconds to wait for another process to release the data directory.
+        read_only: Open the database for reading only, even while another process writes to it.
+        share: Allow concurrent access by other processes that also pass `share=True`.
+        timeout: Seconds that a call waits for another process, with `share` or in a cluster.
+        default: A function that converts an unsupported value to a supported one, as in
+            `json.dumps`.
+        tracing: Emit an OpenTelemetry span for each call.
+        slow_query: Log queries that take at least this many seconds, and keep them for
+            `slow_queries`. None disables the slow query log.
+        **unknown: Not accepted. Any other keyword raises `ConfigError`.
+
+    Returns:
+        The database. Close it when you are done, or use it in a `with` block.
+
+    Raises:
+        ConfigError: A setting is unknown or invalid.
+        DatabaseLockedError: Another process has locked the data directory.
+        NotFoundError: The database does not exist, and `create` is False.
+        CorruptionError: The stored data is corrupt.
+        StorageError: The data directory cannot be read or written.
+
+    Examples:
+        >>> import velocity
+        >>> with velocity.open() as db:
+        ...     db.create_collection("users").put("ada", {"age": 36})
+        1
+    """
+    config = Config(
+        data_dir,
+        storage_mode=storage_mode,
+        default_consistency=default_consistency,
+        cache_size=cache_size,
+        max_memory=max_memory,
+        evict=evict,
+        sync_writes=sync_writes,
+        flush_interval=flush_interval,
+        replication_factor=replication_factor,
+        quorum_size=quorum_size,
+        cluster=cluster,
+        create=create,
+        lock_timeout=lock_timeout,
+        read_only=read_only,
+        share=share,
+        timeout=timeout,
+        default=default,
+        tracing=tracing,
+        slow_query=slow_query,
+        **unknown,
+    )
+    return VelocityDB(config)
