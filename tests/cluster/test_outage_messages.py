@@ -36,7 +36,7 @@ def test_an_unconfirmed_membership_change_reports_an_unknown_outcome(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         node = cluster.nodes["n1"]._backend.node
         cluster.stop("n2")
-        with pytest.raises(velocity.UnavailableError, match="may or may not have been") as caught:
+        with pytest.raises(velocity.UnavailableError, match="outcome is unknown") as caught:
             node.change_membership("remove", "n2", {}, timeout=0.0)
     assert caught.value.outcome == "unknown"
 

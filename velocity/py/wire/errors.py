@@ -22,7 +22,7 @@ _KNOWN: dict[str, type[Exception]] = {
 # The sentence that states the `outcome` of an UnavailableError.
 OUTCOME_TEXT = {
     "not-applied": "The request had no effect",
-    "unknown": "The request may or may not have been applied, so check before you retry it",
+    "unknown": "The outcome is unknown, so check whether the request was applied before you retry",
 }
 
 
