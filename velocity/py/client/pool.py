@@ -149,7 +149,7 @@ class Pool:
             if not (check and connection.has_ended()):
                 return connection
             connection.close()
-        raise DatabaseClosedError("the database is closed: open it again")
+        raise DatabaseClosedError("the database is closed")
 
     def keep(self, connection: Connection) -> None:
         """Return a connection to the pool."""

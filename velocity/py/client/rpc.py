@@ -123,7 +123,7 @@ class RpcBackend(Backend):
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
         if self.closed:
-            raise DatabaseClosedError("the database is closed: open it again")
+            raise DatabaseClosedError("the database is closed")
         named = [[kind, [each.name, each._number], *rest] for kind, each, *rest in ops]
         versions: list[int] = self.call("commit", None, named) if named else []
         return versions

@@ -77,7 +77,7 @@ class RemoteReader:
             if self._stopped or length_hint(self._ready):
                 return not self._stopped
             if self._backend.closed:
-                raise DatabaseClosedError("the database is closed: open it again")
+                raise DatabaseClosedError("the database is closed")
             since = self._since
             events, sequence, position = self._backend.send(
                 METHODS["watch"],

@@ -94,7 +94,7 @@ class SharedPool(Pool):
         """Connect to the owner, failing over to this process if there is none."""
         while (connection := self.join(end)) is None:
             if self.closed:
-                raise DatabaseClosedError("the database is closed: open it again")
+                raise DatabaseClosedError("the database is closed")
             try:
                 if self._become_owner():
                     end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery

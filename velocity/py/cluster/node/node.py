@@ -120,7 +120,7 @@ class Node:
 
     def close(self) -> None:
         """Stop the node without leaving the cluster. Idempotent."""
-        self._stop("the database is closed: open it again")
+        self._stop("the database is closed")
         for thread in self._threads:
             if thread is not threading.current_thread():
                 thread.join()
