@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import io
+import re
 import shlex
 import shutil
 import sys
@@ -25,10 +26,10 @@ COMMANDS = {
 EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
 LOCAL_EXAMPLES = [e for e in EXAMPLES if "--connect" not in e and "velocity serve" not in e]
 
-HIDDEN_FOR_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
-HIDDEN = {
-    "velocity verify": HIDDEN_FOR_FILES,
-    "velocity restore": HIDDEN_FOR_FILES,
+UNUSED_WITH_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
+FOR_COMPATIBILITY = {
+    "velocity verify": UNUSED_WITH_FILES,
+    "velocity restore": UNUSED_WITH_FILES,
     "velocity top": {"--every"},
 }
 
@@ -41,15 +42,18 @@ def arguments_of(example):
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_argument_has_help_with_its_default(name):
-    hidden = set()
     for action in COMMANDS[name].arguments:
-        assert action.help, action.dest
-        if action.help == argparse.SUPPRESS:
-            hidden.update(action.option_strings)
-        elif action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
-            assert "(default: " in action.help, action.dest
-    assert hidden == HIDDEN.get(name, set())
-    assert [option for option in hidden if option in COMMANDS[name].format_help()] == []
+        assert action.help and action.help != argparse.SUPPRESS, action.dest
+        if action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
+            assert re.search(r"\(.*default.*\)$", action.help), action.dest
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_compatibility_options_are_listed_apart(name):
+    group = COMMANDS[name].format_help().partition("accepted for compatibility:")[2]
+    listed = re.findall(r"^  (--[\w-]+)", group, re.MULTILINE)
+    assert set(listed) == FOR_COMPATIBILITY.get(name, set())
+    assert not set(listed) & set(COMMANDS[name].visible_options)
 
 
 def test_every_command_is_listed_in_one_group():
@@ -59,7 +63,7 @@ def test_every_command_is_listed_in_one_group():
     expected = [word for title, names in GROUPS.items() for word in (title, *names)]
     assert [
         line.strip(" :").split("  ")[0] for line in listing.splitlines()[1:] if line.strip()
-    ] == (expected)
+    ] == [*expected, "Aliases", "query"]
 
 
 @pytest.mark.parametrize("name", COMMANDS)

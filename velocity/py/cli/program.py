@@ -28,7 +28,7 @@ from velocity.py.cli.common.console import say
 from velocity.py.cli.common.database import MANIFEST
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
-from velocity.py.cli.common.options import DATA_DIR_HELP, warn_of_unused_flags
+from velocity.py.cli.common.options import add_aliases, warn_of_unused_flags
 from velocity.py.cli.common.settings import warn_of_unread_variables
 from velocity.py.cli.data import collections, documents, queries
 from velocity.py.cli.serving import serve
@@ -64,7 +64,9 @@ def make_parser() -> Parser:
         version=f"velocity {__version__}",
         help="print the version and exit",
     )
-    parser.add_argument("-d", "--data-dir", metavar="DIR", help=DATA_DIR_HELP)
+    parser.add_argument(
+        "-d", "--data-dir", metavar="DIR", help="data directory ($VELOCITY_DATA_DIR by default)"
+    )
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, serve, bench,
@@ -73,7 +75,8 @@ def make_parser() -> Parser:
         module.add_commands(commands)
     completion.add_commands(commands, parser)
     shell.add_commands(commands, parser, main)
-    parser.add_argument_group("commands", command_list(parser.visible_commands))
+    add_aliases(commands)
+    parser.add_argument_group("commands", command_list(parser.commands))
     return parser
 
 

@@ -1,7 +1,7 @@
 """Every public name that has been replaced, and the code that keeps the old name working.
 
-The manual, --help and output for people use only the current names. Output for programs (dicts,
-JSON, metrics) has both.
+The manual and output for people use only the current names, and --help marks the aliases as such.
+Output for programs (dicts, JSON, metrics) has both.
 
 `velocity.py.colonyos` is absent: it is the package that `velocity.colonyos` re-exports.
 """

@@ -42,9 +42,18 @@ def add_commands(commands: Any) -> None:
         metavar="SECONDS",
         help="refresh interval in seconds (default: 1)",
     )
-    parser.add_argument(ALIASES["--interval"], dest="interval", type=float, help=argparse.SUPPRESS)
+    parser.add_compatibility_option(
+        ALIASES["--interval"],
+        dest="interval",
+        type=float,
+        metavar="SECONDS",
+        help="alias of --interval (default: 1)",
+    )
     parser.add_argument(
-        "--count", type=int, metavar="N", help="exit after N refreshes (default: run until Ctrl-C)"
+        "--count",
+        type=int,
+        metavar="N",
+        help="exit after N refreshes (by default, run until Ctrl-C)",
     )
     add_json(parser, "output one JSON line per refresh, even on a terminal")
 

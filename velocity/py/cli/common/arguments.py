@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
 from velocity._core.suggestions import did_you_mean
+from velocity.py.runtime.aliases import spellings
 
 EXIT_INPUT = 2
 
@@ -35,6 +36,8 @@ class Parser(argparse.ArgumentParser):
         self.examples: Sequence[str] = ()
         self.commands: dict[str, Parser] = {}
         self._command_noun = ""
+        self._compatibility_group: Any = None
+        self._compatibility_options: set[str] = set()
         self.register("type", int, _integer)
         self.register("type", float, _number)
 
@@ -46,11 +49,17 @@ class Parser(argparse.ArgumentParser):
         self.commands, self._command_noun = action.choices, noun
         return action
 
+    def add_compatibility_option(self, name: str, **settings: Any) -> None:
+        """Add an option that only exists for old scripts. The help lists it in its own group."""
+        if self._compatibility_group is None:
+            self._compatibility_group = self.add_argument_group("accepted for compatibility")
+        self._compatibility_group.add_argument(name, **settings)
+        self._compatibility_options.add(name)
+
     @property
     def visible_commands(self) -> dict[str, Parser]:
         """The subcommands without their aliases."""
-        commands = self.commands.items()
-        return {name: each for name, each in commands if each.prog == f"{self.prog} {name}"}
+        return {name: each for name, each in self.commands.items() if spellings(name)[0] == name}
 
     @property
     def arguments(self) -> list[argparse.Action]:
@@ -59,9 +68,9 @@ class Parser(argparse.ArgumentParser):
 
     @property
     def visible_options(self) -> dict[str, argparse.Action]:
-        """The options that the help shows, by each of their names."""
+        """The options that completion and suggestions offer, by each of their names."""
         options = self._options().items()
-        return {name: action for name, action in options if action.help != argparse.SUPPRESS}
+        return {name: action for name, action in options if name not in self._compatibility_options}
 
     def error(self, message: str) -> NoReturn:
         self.exit(EXIT_INPUT, f"{self.prog}: {message} (see {self.prog} --help)\n")

@@ -16,14 +16,13 @@ from velocity.py.runtime.aliases import spellings
 
 DEFAULT_MODE = StorageMode.PERSISTENT.value
 _DURABLE_MODES = [mode.value for mode in StorageMode if mode.durable]
-DATA_DIR_HELP = "data directory (default: $VELOCITY_DATA_DIR)"
 HELP_WIDTH = 78
 
 
 def add_command(
     commands: Any, name: str, run: Any, summary: str, examples: Sequence[str], details: str = ""
 ) -> Parser:
-    """Register a command and its alias.
+    """Register a command.
 
     Args:
         commands: The result of Parser.add_commands.
@@ -37,7 +36,6 @@ def add_command(
     description = f"{summary[0].upper()}{summary[1:]}. {details}"
     parser: Parser = commands.add_parser(
         name,
-        aliases=spellings(name)[1:],
         help=summary,
         description=textwrap.fill(description, HELP_WIDTH, break_on_hyphens=False),
         epilog="\n  ".join(["examples:", *lines]),
@@ -45,6 +43,17 @@ def add_command(
     parser.summary, parser.examples = summary, lines
     parser.set_defaults(run=run, on_database=False)
     return parser
+
+
+def add_aliases(commands: Any) -> None:
+    """Register the aliases of the commands that have been added."""
+    for name, parser in list(commands.choices.items()):
+        for alias in spellings(name)[1:]:
+            description = f"Alias of 'velocity {name}'."
+            each = commands.add_parser(
+                alias, parents=[parser], add_help=False, description=description
+            )
+            each.summary = f"alias of {name}"
 
 
 def add_json(parser: Parser, help: str = "output the result as one JSON object") -> None:
@@ -55,7 +64,9 @@ def add_collection(parser: Parser) -> None:
     parser.add_argument("collection", help="collection name")
 
 
-def add_data_dir(parser: Parser, help: str = DATA_DIR_HELP) -> None:
+def add_data_dir(
+    parser: Parser, help: str = "data directory (default: $VELOCITY_DATA_DIR)"
+) -> None:
     parser.set_defaults(on_database=True)
     # Without a default, so that a -d before the command is not overwritten.
     parser.add_argument("-d", "--data-dir", metavar="DIR", default=argparse.SUPPRESS, help=help)
@@ -71,12 +82,19 @@ def add_database(parser: Parser) -> None:
 def add_files(parser: Parser, help: str) -> None:
     """Add -d to a command that works on files directly.
 
-    The other options of add_database are accepted but hidden: they cause an error or a warning.
+    The other options of add_database are accepted, but cause an error or a warning.
     """
     add_data_dir(parser, f"{help} (default: $VELOCITY_DATA_DIR)")
-    parser.add_argument("--storage-mode", help=argparse.SUPPRESS, **one_of(_DURABLE_MODES))
-    for name in ("--connect", "--tls-ca", "--tls-cert", "--tls-key"):
-        parser.add_argument(name, help=argparse.SUPPRESS)
+    add = parser.add_compatibility_option
+    add(
+        "--storage-mode",
+        metavar="MODE",
+        help=f"has no effect (default: {DEFAULT_MODE})",
+        **one_of(_DURABLE_MODES),
+    )
+    add("--connect", metavar="ADDRESS", help="rejected, because this command works on files")
+    for name in ("--tls-ca", "--tls-cert", "--tls-key"):
+        add(name, metavar="FILE", help="has no effect")
 
 
 def add_connection(parser: Parser, help: str) -> None:

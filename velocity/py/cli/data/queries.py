@@ -15,7 +15,7 @@ from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.cli.data.documents import described
 
 TABLE_LIMIT = 100  # the default of --limit for a table
-FILTER_HELP = "MongoDB-style filter as JSON (default: match all documents)"
+FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
 
 
 def add_commands(commands: Any) -> None:
@@ -39,16 +39,16 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--fields",
         metavar="FIELDS",
-        help="fields to print, such as name,address.city (default: all)",
+        help="fields to print, such as name,address.city (all by default)",
     )
     parser.add_argument(
         "--limit",
         type=int,
         metavar="N",
-        help=f"maximum number of documents (default: {TABLE_LIMIT} in a table, otherwise all)",
+        help=f"maximum number of documents (by default {TABLE_LIMIT} in a table, otherwise all)",
     )
     parser.add_argument(
-        "--offset", type=int, metavar="N", default=0, help="skip the first N matches (default: 0)"
+        "--offset", type=int, metavar="N", default=0, help="skip the first N matches (0 by default)"
     )
     parser.add_argument(
         "--explain", action="store_true", help="print the query plan instead of the documents"

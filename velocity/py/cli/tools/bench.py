@@ -44,14 +44,14 @@ def add_commands(commands: Any) -> None:
         type=int,
         default=100_000,
         metavar="N",
-        help="number of documents (default: 100,000)",
+        help="number of documents (100,000 by default)",
     )
     modes = [mode.value for mode in StorageMode]
     parser.add_argument(
         "--mode",
         dest="storage_mode",
         metavar="MODE",
-        help=f"storage mode: {', '.join(modes)} (default: from --config, else memory-first)",
+        help=f"storage mode: {', '.join(modes)} (by default from --config, else memory-first)",
         **one_of(modes),
     )
     parser.add_argument("--sync-writes", action="store_true", help="wait for fsync on every write")
@@ -59,12 +59,12 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--document",
         metavar="JSON",
-        help="document to store; the benchmark sets its field 'state' (default: four small fields)",
+        help="document to store; its field 'state' is overwritten (four small fields by default)",
     )
     parser.add_argument(
         "--dir",
         metavar="DIR",
-        help="directory on the disk to measure (default: the system's temporary directory)",
+        help="directory on the disk to measure (the system's temporary directory by default)",
     )
     parser.add_argument("--save", metavar="FILE", help="save the results to a file")
     parser.add_argument("--against", metavar="FILE", help="compare with results from --save")

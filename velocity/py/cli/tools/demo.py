@@ -45,7 +45,7 @@ def add_commands(commands: Any) -> None:
         type=int,
         default=WORKERS,
         metavar="N",
-        help=f"number of worker threads (default: {WORKERS})",
+        help=f"number of worker threads ({WORKERS} by default)",
     )
     parser.add_argument(
         "--keep", metavar="DIR", help="keep the database in this new or empty directory"

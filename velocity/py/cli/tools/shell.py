@@ -16,6 +16,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.json_text import DECODER
 from velocity.py.cli.common.options import add_command, add_database
+from velocity.py.runtime.aliases import spellings
 
 Main = Callable[[list[str]], int]
 
@@ -75,9 +76,10 @@ def _command(name: str, program: Parser) -> Parser:
         suggestion = did_you_mean(name, [*available, "help", *EXIT_COMMANDS])
         hint = suggestion or ". Type 'help' to list the commands"
         raise InputError(f"unknown command {name!r:.80}{hint}")
-    if program.commands[name] not in available.values():
+    current = spellings(name)[0]
+    if current not in available:
         raise InputError(f"command {name!r} is not available in the shell")
-    return program.commands[name]
+    return available[current]
 
 
 def _run(words: list[str], database: list[str], program: Parser, main: Main) -> int:

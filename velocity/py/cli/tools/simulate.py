@@ -31,7 +31,7 @@ def add_commands(commands: Any) -> None:
         ("--steps", 3000, "number of steps per schedule"),
     ):
         parser.add_argument(
-            option, type=int, default=default, metavar="N", help=f"{help} (default: {default})"
+            option, type=int, default=default, metavar="N", help=f"{help} ({default} by default)"
         )
     parser.add_argument(
         "--eventual",

@@ -43,24 +43,24 @@ def add_commands(commands: Any) -> None:
         "further options. Other formats contain plain documents.",
     )
     add_database(parser)
-    parser.add_argument("collection", nargs="*", help="collections to export (default: all)")
+    parser.add_argument("collection", nargs="*", help="collections to export (all by default)")
     parser.add_argument(
         "-o",
         "--output",
         metavar="FILE",
         default="-",
-        help="output file; .gz, .bz2, .xz and .zst are compressed (default: standard output)",
+        help="output file; .gz, .bz2, .xz and .zst are compressed (standard output by default)",
     )
     parser.add_argument(
         "--format",
         metavar="FORMAT",
-        help=f"file format: {', '.join(FORMATS)} (default: from the file name, else json)",
+        help=f"file format: {', '.join(FORMATS)} (by default from the file name, else json)",
         **one_of(FORMATS),
     )
     parser.add_argument(
         "--id-field",
         metavar="NAME",
-        help=f"write plain documents, with the id in this field (default: {ID} in formats that "
+        help=f"write plain documents, with the id in this field (by default {ID} in formats that "
         "have no export records)",
     )
     parser.add_argument(

@@ -68,15 +68,17 @@ def add_commands(commands: Any) -> None:
     add_database(parser)
     add_json(parser)
     add = parser.add_argument
-    add("file", nargs="?", default="-", help="file to import (default: standard input)")
-    add("-c", "--collection", help="target collection (default: the one in each export record)")
+    add("file", nargs="?", default="-", help="file to import (standard input by default)")
+    add("-c", "--collection", help="target collection (the one in each export record by default)")
     add("--id-field", metavar="NAME", help="read plain documents, with the id in this field")
     add("--auto-id", action="store_true", help="read plain documents and generate their ids")
-    add("--skip", type=int, default=0, metavar="N", help="skip the first N documents (default: 0)")
+    add(
+        "--skip", type=int, default=0, metavar="N", help="skip the first N documents (0 by default)"
+    )
     add(
         "--on-error",
         default="stop",
-        help="stop at an invalid document, or skip it (default: stop)",
+        help="stop at an invalid document, or skip it (stop by default)",
         **one_of(["stop", "skip"]),
     )
     add("--insert-only", action="store_true", help="skip documents whose id already exists")
@@ -85,25 +87,27 @@ def add_commands(commands: Any) -> None:
     add(
         "--format",
         metavar="FORMAT",
-        help=f"file format: {', '.join(FORMATS)} (default: detected)",
+        help=f"file format: {', '.join(FORMATS)} (detected by default)",
         **one_of(FORMATS),
     )
     add("--table", metavar="NAME", help="Excel sheet, SQLite table or nested list to read")
-    add("--encoding", type=_encoding, help="text encoding, such as cp1252 (default: detected)")
+    add("--encoding", type=_encoding, help="text encoding, such as cp1252 (detected by default)")
 
     add = parser.add_argument_group("CSV and TSV").add_argument
-    add("--separator", type=_separator, metavar="CHAR", help="field delimiter (default: detected)")
+    add(
+        "--separator", type=_separator, metavar="CHAR", help="field delimiter (detected by default)"
+    )
     add("--header", type=_names, metavar="A,B", help="column names, for a file without a header")
     add(
         "--decimal",
         metavar="CHAR",
-        help="decimal separator, ',' or '.' (default: detected)",
+        help="decimal separator, ',' or '.' (detected by default)",
         **one_of([",", "."]),
     )
     add("--null", type=_words, default=(), metavar="A,B", help="cell values to import as null")
     add(
         "--dates",
-        help="order of day and month in dates such as 03/04/2024 (default: detected)",
+        help="order of day and month in dates such as 03/04/2024 (detected by default)",
         **one_of(DATE_ORDERS),
     )
 
