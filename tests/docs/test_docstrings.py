@@ -72,10 +72,10 @@ def source_of(module: str) -> ast.Module:
 
 def resolve(module: str, name: str) -> Definition | None:
     """Follow imports to the definition of a name, as an editor does."""
-    body = source_of(module).body
-    if found := definitions(body).get(name):
+    source = source_of(module)
+    if found := definitions(source.body).get(name):
         return found
-    for node in body:
+    for node in ast.walk(source):
         if isinstance(node, ast.ImportFrom) and node.module.startswith("velocity"):
             for alias in node.names:
                 if alias.name == "*" or (alias.asname or alias.name) == name:
@@ -151,7 +151,7 @@ def is_constant(path: str) -> bool:
 @pytest.mark.parametrize("path", [path for path in PUBLIC if not is_constant(path)])
 def test_editors_see_a_docstring_with_the_right_arguments(path):
     problems = {name: problem_of(definition) for name, definition in surface(path)}
-    assert {name: problem for name, problem in problems.items() if problem} == {}
+    assert [f"{name}: {problem}" for name, problem in problems.items() if problem] == []
 
 
 @pytest.mark.parametrize(
