@@ -165,7 +165,7 @@ def check_history(directory: str, progress_path: str, seed: int, length: int) ->
     health = checker.db.health()
     assert health.ok, health.checks
     failures = [
-        each.getMessage() for each in warnings.buffer if "not followed" in each.getMessage()
+        each.getMessage() for each in warnings.buffer if "cannot apply" in each.getMessage()
     ]
     assert not failures, failures
     checker.db.close()
