@@ -72,6 +72,7 @@ from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
 from velocity.py.api.transaction import Transaction
+from velocity.py.api.typed import TypedCollection, TypedResult
 from velocity.py.backup.create import BackupReport
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
@@ -147,6 +148,8 @@ __all__ = [
     "TLSConfig",
     "TransactResult",
     "Transaction",
+    "TypedCollection",
+    "TypedResult",
     "UnavailableError",
     "UniqueError",
     "VelocityDB",

@@ -8,11 +8,13 @@ from velocity.py.aio.database import (
     open,
     verify,
 )
+from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.watch import AsyncWatch
 
 __all__ = [
     "AsyncCollection",
     "AsyncTransaction",
+    "AsyncTypedCollection",
     "AsyncVelocityDB",
     "AsyncWatch",
     "connect",

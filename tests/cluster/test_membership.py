@@ -130,6 +130,7 @@ def test_with_asyncio(tmp_path):
             await db.cluster.remove_node("n2")
             assert [member.state for member in await db.cluster.members()] == ["alive", "left"]
             assert await db.cluster.leader() == "n1"
+            assert await db.cluster.lags() == {}
 
     with Cluster(tmp_path, 1) as cluster:
         run_async(main(cluster.addresses["n1"]))

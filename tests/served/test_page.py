@@ -245,7 +245,7 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
         browser.call("Page.navigate", url=page.url)
         browser.until("document.querySelector('main')?.hidden === false")
         browser.until(
-            "look().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)"
+            "refresh().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)"
         )
         for _ in repeat_until(lambda: browser.ask("document.activeElement.textContent") == "users"):
             browser.press("Tab")

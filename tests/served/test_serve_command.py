@@ -181,7 +181,7 @@ def test_a_signal_that_another_thread_gets_ends_it_too(tmp_path):
 import signal, sys, threading
 from velocity.py.cli import main
 from velocity.py.cli.serving import serve
-serve.LOOK = 3600
+serve.HEALTH_CHECK_INTERVAL = 3600
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 sys.exit(main(sys.argv[1:]))

@@ -19,6 +19,8 @@ class AsyncCluster(AsyncWrapper[Cluster]):
     """Return all nodes. See `Cluster.members`."""
     leader = waits(Cluster.leader)
     """Return the id of the leader, or None. See `Cluster.leader`."""
+    lags = waits(Cluster.lags)
+    """Return each node's replication lag in seconds. See `Cluster.lags`."""
     add_node = waits(Cluster.add_node)
     """Add a node to the cluster. See `Cluster.add_node`."""
     remove_node = waits(Cluster.remove_node)

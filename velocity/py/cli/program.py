@@ -24,7 +24,7 @@ from velocity._core.errors import (
 )
 from velocity.py.cli.admin import backup, cluster, maintenance, top
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
-from velocity.py.cli.common.console import say
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import MANIFEST
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
@@ -170,5 +170,5 @@ def _fail(command: str, error: Exception, code: int) -> int:
         text = text.replace(advice, equivalent)
     if isinstance(error, OSError) and error.strerror:
         text = error.strerror
-    say(f"{command}: {text}")
+    print_notice(f"{command}: {text}")
     return code

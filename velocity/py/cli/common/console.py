@@ -28,7 +28,7 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
         raise InputError(f"{named or path}: {error.strerror}") from None
 
 
-def say(text: str) -> None:
+def print_notice(text: str) -> None:
     """Print a line on stderr, above the progress bar."""
     tqdm.write(text, file=sys.stderr)
 

@@ -7,5 +7,5 @@ class InputError(Exception):
     """Invalid input. The message is one line."""
 
 
-class DamageError(InputError):
+class CorruptInputError(InputError):
     """Invalid input after which the rest of the file cannot be read."""

@@ -35,7 +35,7 @@ def add_commands(commands: Any) -> None:
 
 def run_collections(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
-        descriptions = [described(db.collection(name)) for name in db.list_collections()]
+        descriptions = [describe_collection(db.collection(name)) for name in db.list_collections()]
     if options.json:
         for each in descriptions:
             print(dump_json(each))
@@ -58,7 +58,7 @@ def run_collections(options: argparse.Namespace) -> int:
     return 0
 
 
-def described(collection: Collection) -> dict[str, Any]:
+def describe_collection(collection: Collection) -> dict[str, Any]:
     """Return a collection's name, size, consistency level, indexes and schema."""
     schema = collection.schema
     return {

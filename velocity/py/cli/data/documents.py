@@ -87,7 +87,7 @@ def run_get(options: argparse.Namespace) -> int:
         document = collection_of(db, options.collection).get(options.id)
         if document is None:
             raise _not_found(options)
-        shown = described(document) if options.meta else document.fields
+        shown = with_metadata(document) if options.meta else document.fields
         print(dump_json(shown, indent=None if options.json else 2))
     return 0
 
@@ -129,13 +129,13 @@ def run_scan(options: argparse.Namespace) -> int:
         )
         for document in documents:
             plain = {"id": document.id, "fields": document.fields}
-            print(dump_json(described(document) if options.meta else plain))
+            print(dump_json(with_metadata(document) if options.meta else plain))
     return 0
 
 
-def described(document: Document) -> dict[str, Any]:
+def with_metadata(document: Document) -> dict[str, Any]:
     """Return a document's fields together with its metadata."""
-    described = {
+    result = {
         "id": document.id,
         "version": document.version,
         "created": document.created,
@@ -143,5 +143,5 @@ def described(document: Document) -> dict[str, Any]:
         "fields": document.fields,
     }
     if document.expires is not None:
-        described["expires"] = document.expires
-    return described
+        result["expires"] = document.expires
+    return result

@@ -12,7 +12,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields, load_json, print_result
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
-from velocity.py.cli.data.documents import described
+from velocity.py.cli.data.documents import with_metadata
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
@@ -96,11 +96,11 @@ def run_find(options: argparse.Namespace) -> int:
         if not table:
             for document in found:
                 plain = {"id": document.id, "fields": document.fields}
-                print(dump_json(described(document) if options.meta else plain))
+                print(dump_json(with_metadata(document) if options.meta else plain))
             return 0
         rows = []
         for document in found:
-            meta = described(document) if options.meta else {"id": document.id}
+            meta = with_metadata(document) if options.meta else {"id": document.id}
             rows.append({**document.fields, **meta})
         _print_rows(rows, first=["id", *([] if fields is None else fields)])
         if found.has_more:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import Wrappers
 from velocity.py.cli.formats import (
     bson_files,
@@ -63,7 +63,7 @@ class ReadOptions(NamedTuple):
 class Source(NamedTuple):
     """The documents of a file. An unreadable document is replaced by an InputError.
 
-    A DamageError is always the last value.
+    A CorruptInputError is always the last value.
     """
 
     values: Iterable[tuple[int, Any]]  # each with the number of its line, row or document
@@ -108,12 +108,12 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
 
 
 def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
-    """Yield a DamageError as the last value, so that the documents before it are stored."""
+    """Yield a CorruptInputError as the last value, so that the documents before it are stored."""
     number = 0
     try:
         for number, value in values:
             yield number, value
-    except DamageError as error:
+    except CorruptInputError as error:
         yield number + 1, error
 
 

@@ -6,7 +6,7 @@ import datetime as dt
 from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.streams import missing_library
 
@@ -32,7 +32,7 @@ def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
             except RecursionError:
                 yield number, InputError("the document is nested too deeply")
     except bson.errors.InvalidBSON as error:
-        yield number + 1, DamageError(f"invalid BSON: {error}")
+        yield number + 1, CorruptInputError(f"invalid BSON: {error}")
 
 
 def _to_builtin(value: Any) -> Any:

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from typing import IO, Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.streams import missing_library
 
@@ -29,7 +29,7 @@ def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, 
                 number += 1
                 yield number, document
     except (pyarrow.ArrowInvalid, OSError, EOFError) as error:
-        yield number + 1, DamageError(f"the {format} file is truncated or corrupt: {error}")
+        yield number + 1, CorruptInputError(f"the {format} file is truncated or corrupt: {error}")
 
 
 def _readable(field: Any, column: Any, notes: list[str]) -> Any:

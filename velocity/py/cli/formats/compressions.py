@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any
 
-from velocity.py.cli.common.errors import DamageError
+from velocity.py.cli.common.errors import CorruptInputError
 from velocity.py.cli.formats.streams import CHUNK, START, buffered, chunks_of, missing_library
 
 _ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
@@ -31,7 +31,7 @@ _TRUNCATED = "it ends before the end-of-stream marker"
 def decompressed(file: io.BufferedReader, path: str) -> io.BufferedReader:
     """Return the content of a file that may be compressed, or `file` itself if it is not.
 
-    Reading raises DamageError at the point where the compressed data is truncated or corrupt.
+    Reading raises CorruptInputError at the point where the compressed data is truncated or corrupt.
     """
     start = file.peek(START)
     for ending, magics in _MAGIC.items():
@@ -46,8 +46,8 @@ def _ending(path: str) -> str:
     return path.lower().rpartition(".")[2]
 
 
-def _corrupt(reason: object) -> DamageError:
-    return DamageError(f"the compressed file is truncated or corrupt: {reason}")
+def _corrupt(reason: object) -> CorruptInputError:
+    return CorruptInputError(f"the compressed file is truncated or corrupt: {reason}")
 
 
 def _gzip(file: io.BufferedReader) -> Iterator[bytes]:

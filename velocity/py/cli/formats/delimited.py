@@ -13,7 +13,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.cells import Choices, Column, Convert, decimal_mark, unguarded
 from velocity.py.cli.formats.csv_rows import reader
 from velocity.py.cli.formats.header import (
@@ -71,7 +71,7 @@ class Delimited:
                 ]
                 yield line, self._names.document(values)
         except _Unreadable as error:
-            yield error.line, DamageError(str(error))
+            yield error.line, CorruptInputError(str(error))
 
     def _find_names(self) -> tuple[int, Names]:
         """Return the last line before the data, and the column names."""

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import IO, Any
 from zipfile import BadZipFile
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.cells import Column
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.header import (
@@ -28,11 +28,11 @@ from velocity.py.cli.formats.tables import not_found
 def rows(
     file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
 ) -> Iterator[tuple[int, Any]]:
-    """Yield the rows of a sheet as documents, each with its row number. Raises DamageError."""
+    """Yield the rows of a sheet as documents, with their row numbers. Raises CorruptInputError."""
     try:
         yield from _rows(file, table, header, notes)
     except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # XML parsers: SyntaxError
-        raise DamageError(f"the xlsx file is truncated or corrupt: {error}") from None
+        raise CorruptInputError(f"the xlsx file is truncated or corrupt: {error}") from None
 
 
 def _rows(

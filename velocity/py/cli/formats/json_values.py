@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import DECODER
 from velocity.py.cli.formats.streams import Text, chunks_of, missing_library
 
@@ -53,12 +53,12 @@ class _Json:
                 return
             except InputError as error:
                 if array or self._source.broken:
-                    yield self._line, DamageError(str(error))
+                    yield self._line, CorruptInputError(str(error))
                     return
                 yield self._line, error
             if not self._next_object():
                 if self._source.broken:
-                    yield self._line, DamageError(self._source.broken)
+                    yield self._line, CorruptInputError(self._source.broken)
                 return
 
     def _next_object(self) -> bool:
@@ -168,7 +168,10 @@ def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
     number, size, consumed = 0, 0, 0
     for chunk in chunks_of(file):
         if not size and chunk.startswith((b"{", b"[")):
-            yield 1, DamageError("the file looks like JSON, not msgpack. Omit --format msgpack")
+            yield (
+                1,
+                CorruptInputError("the file looks like JSON, not msgpack. Omit --format msgpack"),
+            )
             return
         size += len(chunk)
         objects.feed(chunk)
@@ -178,7 +181,8 @@ def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
             except StopIteration:
                 break
             except (ValueError, TypeError) as error:
-                yield number + 1, DamageError(f"invalid msgpack: {error}")
+                reason = str(error) or "unknown type or nested too deeply"  # these have no text
+                yield number + 1, CorruptInputError(f"invalid msgpack: {reason}")
                 return
             number, consumed = number + 1, objects.tell()
             if unknown:
@@ -186,4 +190,4 @@ def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
                 unknown.clear()
             yield number, item
     if consumed != size:
-        yield number + 1, DamageError("invalid msgpack: the file ends inside an object")
+        yield number + 1, CorruptInputError("invalid msgpack: the file ends inside an object")

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import quote
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.tables import not_found
 
 
@@ -27,7 +27,7 @@ def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
         for number, row in enumerate(cursor, 1):
             yield number, _document(names, row)
     except sqlite3.Error as error:
-        yield number + 1, DamageError(f"SQLite: {error}")
+        yield number + 1, CorruptInputError(f"SQLite: {error}")
     finally:
         connection.close()
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.runtime.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
@@ -35,13 +35,13 @@ def buffered(chunks: Iterator[bytes]) -> io.BufferedReader:
 
 
 class _Chunks(io.RawIOBase):
-    """Delivers all data that precedes a DamageError, then raises it on every read."""
+    """Delivers all data that precedes a CorruptInputError, then raises it on every read."""
 
     def __init__(self, chunks: Iterator[bytes]) -> None:
         self._chunks = chunks
         self._buffer = bytearray()
         self._minimum = START
-        self._damage: DamageError | None = None
+        self._damage: CorruptInputError | None = None
 
     def readable(self) -> bool:
         return True
@@ -52,7 +52,7 @@ class _Chunks(io.RawIOBase):
                 self._buffer += next(self._chunks)
         except StopIteration:
             pass
-        except DamageError as error:
+        except CorruptInputError as error:
             self._damage = error
         if self._damage and not self._buffer:
             raise self._damage
@@ -133,7 +133,7 @@ class Text:
             ):
                 self.broken = "the file is neither text nor a supported binary format"
             return bytes(error.object[: error.start]).decode(error.encoding)
-        except DamageError as error:
+        except CorruptInputError as error:
             self._more = False
             self.broken = str(error)
             return ""

@@ -20,7 +20,7 @@ from typing import IO, Any
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.collection import Collection
-from velocity.py.cli.common.console import say
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, to_plain
 from velocity.py.cli.formats.cells import guarded
@@ -97,7 +97,9 @@ def _packer(format: str) -> Any:
         nonlocal rounded
         if not rounded and _has_submilliseconds(document):
             rounded = True
-            say("velocity export: datetimes are truncated to milliseconds, the precision of BSON")
+            print_notice(
+                "velocity export: datetimes are truncated to milliseconds, the precision of BSON"
+            )
         return bson.encode(document)
 
     return encode
@@ -282,7 +284,7 @@ def _table_with_string_fallback(collection: Collection, id_field: str, format: s
             columns[name] = array_of(pyarrow, name, values)
         if name not in columns or not _supports_type(format, columns[name].type):
             columns[name] = pyarrow.array([None if v is None else _as_string(v) for v in values])
-            say(
+            print_notice(
                 f"velocity export: column {name!r} is exported as strings because {format} has no "
                 "type that fits all of its values"
             )

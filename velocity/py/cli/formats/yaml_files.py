@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from decimal import Decimal
 from typing import IO, Any
 
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import is_out_of_float_range
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.nested_lists import items_of
@@ -49,13 +49,16 @@ def documents(text: Text, table: str | None) -> Iterator[tuple[int, Any]]:
                     yield number, error
     except MarkedYAMLError as error:
         line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
-        yield number + 1, DamageError(f"invalid YAML: {str(error.problem).splitlines()[0]}{line}")
+        yield (
+            number + 1,
+            CorruptInputError(f"invalid YAML: {str(error.problem).splitlines()[0]}{line}"),
+        )
     except (YAMLError, ValueError) as error:
-        yield number + 1, DamageError(f"invalid YAML: {str(error).splitlines()[0]}")
+        yield number + 1, CorruptInputError(f"invalid YAML: {str(error).splitlines()[0]}")
     except InputError as error:
-        yield number + 1, DamageError(str(error))
+        yield number + 1, CorruptInputError(str(error))
     except RecursionError:
-        yield number + 1, DamageError("invalid YAML: nested too deeply")
+        yield number + 1, CorruptInputError("invalid YAML: nested too deeply")
 
 
 def write_list(file: IO[bytes], items: Iterable[Any]) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.console import say
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.options import (
@@ -39,7 +39,7 @@ from velocity.py.wire.addresses import address_of
 SLOW_QUERY = 0.1  # seconds
 # Seconds. A signal delivered to another thread is handled only when the main thread wakes up.
 SIGNAL_POLL = 0.2
-LOOK = 30.0  # seconds between health checks
+HEALTH_CHECK_INTERVAL = 30.0  # seconds between health checks
 
 
 def add_commands(commands: Any) -> None:
@@ -185,9 +185,11 @@ def _run_until_shutdown(
         mode = db.config.storage_mode.value
         directory = db.config.data_dir and os.path.abspath(db.config.data_dir)
         if directory is None:
-            say("velocity serve: memory-only mode: nothing is stored, all data is lost on exit")
+            print_notice(
+                "velocity serve: memory-only mode: nothing is stored, all data is lost on exit"
+            )
         else:
-            say(f"velocity serve: data is stored in {directory} ({mode} mode)")
+            print_notice(f"velocity serve: data is stored in {directory} ({mode} mode)")
         print_result(
             options,
             {
@@ -201,7 +203,7 @@ def _run_until_shutdown(
         )
         checked_at = time.monotonic()
         while not shutdown.wait(SIGNAL_POLL):
-            if time.monotonic() >= checked_at + LOOK:
+            if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
                 db.health()  # logs new warnings
                 checked_at = time.monotonic()
 

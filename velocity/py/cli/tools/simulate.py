@@ -6,7 +6,7 @@ import argparse
 from collections import Counter
 from typing import Any
 
-from velocity.py.cli.common.console import Progress, say
+from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.options import add_command, add_json, check_minimum
@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
             world.run(options.steps)
         except InvariantViolation as error:
             broken += 1
-            say(f"seed {seed}: invariant violated: {error}")
+            print_notice(f"seed {seed}: invariant violated: {error}")
         total += world.count
         progress.show(seed - options.seed + 1)
     progress.end(options.schedules)

@@ -18,9 +18,9 @@ from velocity._core.errors import StorageError, VelocityError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.console import Progress, open_stream, say
+from velocity.py.cli.common.console import Progress, open_stream, print_notice
 from velocity.py.cli.common.database import MANIFEST, open_database
-from velocity.py.cli.common.errors import DamageError, InputError
+from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import (
     WRAPPERS,
     Wrappers,
@@ -195,7 +195,7 @@ class _Importer:
         except InputError:
             raise
         except BaseException:  # a full disk, Ctrl-C
-            say(f"velocity import: stopped {self._resume_hint()}")
+            print_notice(f"velocity import: stopped {self._resume_hint()}")
             raise
         if self._ids:
             db.flush()
@@ -204,7 +204,7 @@ class _Importer:
         counted = self._summary.notes(self._options.insert_only)
         notes = [*source.notes, *self._normalizer.notes(), *counted]
         for note in notes:
-            say(f"velocity import: {note}")
+            print_notice(f"velocity import: {note}")
         would = "would be " if self._options.dry_run else ""
         documents = self._summary.documents
         print_result(
@@ -220,7 +220,7 @@ class _Importer:
         for number, (line, value) in enumerate(source.values, 1):
             nth = nth + 1 if line == last else 1
             last = line
-            if number <= self._options.skip and not isinstance(value, DamageError):
+            if number <= self._options.skip and not isinstance(value, CorruptInputError):
                 continue
             position = Position(number, source.unit, line, nth)
             try:
@@ -244,10 +244,10 @@ class _Importer:
         if self._options.on_error == "stop":
             raise InputError(f"{position}: {error} {self._resume_hint()}") from None
         self._summary.errors += 1
-        if isinstance(error, DamageError):
+        if isinstance(error, CorruptInputError):
             self._summary.corrupt_at = str(position)
         if self._summary.errors <= ERRORS_SHOWN:
-            say(f"velocity import: {position}: {error}")
+            print_notice(f"velocity import: {position}: {error}")
 
     def _resume_hint(self) -> str:
         done = f"({self._summary.documents} documents imported)"

@@ -219,7 +219,9 @@ function openCollection() {
 
 // --- refresh and event handlers ------------------------------------------------------------------
 
-async function look() {
+let refreshTimer;
+
+async function refresh() {
   try {
     const listed = fetchJson("collections").catch(() => null);  // fails in a cluster without a quorum
     const [stats, health, calls, slow, members] = await Promise.all(
@@ -238,14 +240,15 @@ async function look() {
     byId("health").textContent = byId("sign-in").hidden ? `Refresh failed: ${error.message}` : "";
     byId("health").className = "error";
   }
-  setTimeout(look, document.hidden ? 10000 : 2000);
+  clearTimeout(refreshTimer);  // signing in refreshes too, and must not start a second loop
+  refreshTimer = setTimeout(refresh, document.hidden ? 10000 : 2000);
 }
 
 byId("sign-in").addEventListener("submit", (event) => {
   event.preventDefault();
   state.token = byId("token").value;
   sessionStorage.setItem("token", state.token);
-  look();
+  refresh();
 });
 byId("query").addEventListener("submit", (event) => {
   event.preventDefault();
@@ -255,4 +258,4 @@ byId("query").addEventListener("submit", (event) => {
 byId("previous").addEventListener("click", () => { state.offset = Math.max(0, state.offset - PAGE_SIZE); find(); });
 byId("next").addEventListener("click", () => { state.offset += PAGE_SIZE; find(); });
 addEventListener("hashchange", openCollection);
-look();
+refresh();

@@ -11,8 +11,8 @@ from velocity._core.errors import ConfigError, NotFoundError, QueryError, Schema
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields
-from velocity.py.cli.data.collections import described as described_collection
-from velocity.py.cli.data.documents import described
+from velocity.py.cli.data.collections import describe_collection
+from velocity.py.cli.data.documents import with_metadata
 from velocity.py.runtime.aliases import with_aliases
 
 DOCUMENTS_MAX = 200  # per response
@@ -73,7 +73,7 @@ def _metrics(db: VelocityDB, parameters: Parameters) -> Response:
 
 
 def _collections(db: VelocityDB, parameters: Parameters) -> Response:
-    return _json([described_collection(db.collection(name)) for name in db.list_collections()])
+    return _json([describe_collection(db.collection(name)) for name in db.list_collections()])
 
 
 def _integer(parameters: Parameters, name: str, default: int) -> int:
@@ -94,7 +94,7 @@ def _documents(db: VelocityDB, parameters: Parameters) -> Response:
     texts: list[str] = []
     size = 0
     for document in found:
-        texts.append(dump_json(described(document)))
+        texts.append(dump_json(with_metadata(document)))
         size += len(texts[-1])
         if size > BYTES_MAX:
             break
