@@ -126,6 +126,7 @@ uint64_t changes_held(const vel_engine *e) {
     }
     uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
     for (const vel_changes *r = e->changes; r; r = r->next) {
+        if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
         uint64_t seq = atomic_get_acquire(&r->seq);
         if (seq >= reach && seq < held) held = seq;
     }

@@ -85,7 +85,8 @@ void changes_pass(vel_changes *r);
 /* Wait at most `ns` until changes after frame `seq` may be available. Returns VEL_OK, VEL_BUSY on
  * timeout, VEL_END if stopped, or VEL_E_CLOSED. Call from any thread, without the GIL. */
 vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns);
-/* Interrupt the current wait and all later ones. Call from any thread. */
+/* Interrupt the current wait and all later ones, and stop retaining log history. Call from any
+ * thread. */
 void changes_stop(vel_changes *r);
 /* Requires: no active call on the reader. Call without the GIL. */
 void changes_close(vel_changes *r);
