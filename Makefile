@@ -87,7 +87,7 @@ conformance: build $(VENV)/.test
 
 handles: conformance
 
-# Simulates power failures, and fails each file operation in turn. See docs/operations/durability.md.
+# Simulates power failures, and fails each file operation in turn. See docs/internals/testing.md.
 crash: build $(VENV)/.test
 	$(PYTEST) tests/crash/test_power_loss.py tests/crash/test_each_call.py -q \
 		--crash-states=100000 --crash-calls=all $(ARGS)
