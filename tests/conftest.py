@@ -1,4 +1,4 @@
-"""Fixtures of the whole suite: databases in every storage mode, verified when a test is done with them."""
+"""Fixtures of the whole suite: databases in every storage mode, verified at teardown."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ settings.load_profile("velocity")
 
 collect_ignore_glob = ["*/test_search*.py"] if "search" in EMBEDDED.lacks else []
 
-# A wheel lacks the extensions that only tests use: with an installed one, what needs them is left out.
-# A source tree has them once it is built, and there their lack is an error.
+# A wheel lacks the test-only extensions, so tests that need them are not collected against an
+# installed wheel. In a source tree they must be built, and their absence is an error.
 FOR_TESTS = re.compile(
     r"velocity\._core(\.| import .*)\b(memory|storage)\b|support\.crash\.(claims|hostile|survival)\b"
 )
@@ -51,9 +51,10 @@ def pytest_ignore_collect(collection_path):
     return bool(FOR_TESTS.search(collection_path.read_text(encoding="utf-8"))) or None
 
 
-# Thousands of small databases: where a memory file system has room, syncing it costs nothing.
-# VELOCITY_TEST_ROOT names another directory, such as one on a real disk.
-MEMORY_ROOT, ROOM = "/dev/shm", 2 << 30
+# The suite creates thousands of small databases. It uses a memory file system if that has enough
+# space, because syncs are free there. VELOCITY_TEST_ROOT selects another directory, such as one on
+# a real disk.
+MEMORY_ROOT, MIN_FREE_BYTES = "/dev/shm", 2 << 30
 
 
 CRASH_STATES, CRASH_SEED = 480, "1"
@@ -67,11 +68,11 @@ def part(text):
 
 
 def pytest_addoption(parser):
-    group = parser.getgroup("crash states", "power loss and failing calls under the log")
+    group = parser.getgroup("crash states", "simulated power loss and failing system calls")
     group.addoption("--crash-states", type=int, default=CRASH_STATES, metavar="N")
     group.addoption("--crash-seed", default=CRASH_SEED, metavar="TEXT")
     group.addoption(
-        "--crash-run", type=int, metavar="N", help="only this run, as a failure names it"
+        "--crash-run", type=int, metavar="N", help="repeat only the run with this number"
     )
     group.addoption("--crash-calls", choices=["some", "all"], default="some")
     parser.addoption(
@@ -92,10 +93,13 @@ def pytest_addoption(parser):
         choices=["some", "rest", "all"],
         default="all",
         help="some: half of a test's storage modes and cases, without those marked slow; "
-        "rest: what that leaves out, and something of each test of the core",
+        "rest: the remaining cases, and at least one of each test of the core",
     )
     group.addoption(
-        "--damage", choices=["some", "all"], default="some", help="in test_every_bit.py"
+        "--damage",
+        choices=["some", "all"],
+        default="some",
+        help="corruptions that test_every_bit.py tries",
     )
 
 
@@ -104,7 +108,7 @@ def pytest_report_header(config):
 
 
 def import_numpy_unwatched():
-    """Its import leaks, which LeakSanitizer is not to report where it is loaded (`make asan`)."""
+    """Import numpy with LeakSanitizer disabled (`make asan`), because the import leaks."""
     process = ctypes.CDLL(None)
     if hasattr(process, "__lsan_disable"):
         process.__lsan_disable()
@@ -113,7 +117,7 @@ def import_numpy_unwatched():
         process.__lsan_enable()
 
 
-# Tests of Python that lies above the core: --modes=rest does not repeat them.
+# Tests of the Python layer, which --modes=rest does not repeat.
 ABOVE_THE_CORE = re.compile(
     r"tests/(cli|colonyos|docs|examples|language|simulation|unit/(?!core/)\w+)/"
 )
@@ -121,18 +125,21 @@ CONFORMANCE = Path(__file__).with_name("conformance")
 IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )
-MANY_CASES = 4  # of a test, from which on --modes=some takes every other one
+MANY_CASES = 4  # --modes=some takes every other case of a test with at least this many
 
 
 def mode_and_case(item):
-    """The storage mode that its parameters name, or "", and the other parameters."""
+    """Return the storage mode in the item's parameters, or "", and the other parameters."""
     parameters = item.callspec.id if hasattr(item, "callspec") else ""
     mode = next((mode for mode in MODES if mode in parameters), "")
     return mode, parameters.replace(mode, "")
 
 
 def some_of(items):
-    """Of the items of one test: every other mode, and every other case of many. Its name says which ones."""
+    """Select every other mode of one test, and every other case if it has many.
+
+    A hash of the test's name decides which half.
+    """
     if items[0].get_closest_marker("unsampled"):
         return items
     first = crc32(items[0].originalname.encode()) % 2
@@ -178,7 +185,9 @@ def chosen_backend(config):
 def pytest_collection_modifyitems(config, items):
     for item in items:
         if unknown := sorted(set(needs_of(item)) - set(NEEDS)):
-            raise pytest.UsageError(f"{item.nodeid} needs {unknown}; known are {sorted(NEEDS)}")
+            raise pytest.UsageError(
+                f"{item.nodeid} needs {unknown}, expected one of {sorted(NEEDS)}"
+            )
     kept, backend = items, chosen_backend(config)
     if backend is not EMBEDDED:
         kept = [item for item in items if runs_on(item, backend)]
@@ -193,14 +202,14 @@ def pytest_collection_modifyitems(config, items):
 
 
 def pytest_collection_finish():
-    gc.freeze()  # else each full collection goes through the objects of all tests
+    gc.freeze()  # otherwise every full collection scans the objects of all tests
 
 
 def pytest_configure(config):
     import_numpy_unwatched()
     root = os.environ.get("VELOCITY_TEST_ROOT")
     if root is None and os.path.isdir(MEMORY_ROOT) and os.access(MEMORY_ROOT, os.W_OK):
-        root = MEMORY_ROOT if shutil.disk_usage(MEMORY_ROOT).free >= ROOM else None
+        root = MEMORY_ROOT if shutil.disk_usage(MEMORY_ROOT).free >= MIN_FREE_BYTES else None
     if root is not None:
         os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", root)
 
@@ -249,19 +258,19 @@ def _store(mode, tmp_path, backend):
 
 @pytest.fixture
 def store(mode, tmp_path, backend):
-    """A place for one database: store.open(), store.reopen(). Closed, verified and removed at teardown."""
+    """One database: store.open(), store.reopen(). Closed, verified and removed at teardown."""
     yield from _store(mode, tmp_path, backend)
 
 
 @pytest.fixture
 def durable(durable_mode, tmp_path, backend):
-    """As `store`, in the modes that keep their documents."""
+    """Like `store`, in the durable modes."""
     yield from _store(durable_mode, tmp_path, backend)
 
 
 @pytest.fixture(params=["hybrid", "persistent"])
 def bounded(request, tmp_path, backend):
-    """As `store`, in the modes whose memory is a cache of `cache_size`."""
+    """Like `store`, in the modes whose memory is a cache of `cache_size`."""
     yield from _store(request.param, tmp_path, backend)
 
 
@@ -278,13 +287,13 @@ def disk(tmp_path):
 
 @pytest.fixture
 def persistent(tmp_path, backend):
-    """As `store`, persistent only: for what the other modes share with it."""
+    """Like `store`, in persistent mode only, for behaviour that the other modes share."""
     yield from _store("persistent", tmp_path, backend)
 
 
 @pytest.fixture
 def scratch(tmp_path, backend):
-    """As `store`, in the backend's cheapest mode only: for what does not depend on the mode."""
+    """Like `store`, in the backend's cheapest mode only, for mode-independent behaviour."""
     yield from _store(backend.modes[0], tmp_path, backend)
 
 
@@ -302,7 +311,7 @@ def users(db):
 
 @pytest.fixture
 def small_segments():
-    """Segments of 16 KiB, so that few writes fill some."""
+    """Segments of 16 KiB, so that a few writes fill several."""
     from velocity._core import engine
 
     engine.segment_size_set(16384)
@@ -311,7 +320,7 @@ def small_segments():
 
 
 class CrashOptions:
-    """What the command line says about crash states."""
+    """The command-line options for crash states."""
 
     def __init__(self, option):
         self.states, self.seed, self.run = option.crash_states, option.crash_seed, option.crash_run
@@ -319,7 +328,7 @@ class CrashOptions:
         self.all_damage = option.damage == "all"
 
     def remove(self, root):
-        """Of a run that went well nothing is kept."""
+        """Remove the files of a successful run."""
         shutil.rmtree(root)
 
 
@@ -330,7 +339,7 @@ def crash_options(request):
 
 @pytest.fixture(autouse=True)
 def _no_faults_left():
-    """Faults that a test injected must not reach the next one, nor calls a test that is over."""
+    """Clear injected faults and file observers, so that they do not reach the next test."""
     yield
     engine = sys.modules.get("velocity._core.engine")
     if engine is not None:

@@ -1,4 +1,4 @@
-"""The core applies plain calls from their bytes. They do what they do in a local collection."""
+"""The core applies simple calls from their encoded form, with the results of a local collection."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def outcome(collection, method, id, fields):
     return version, repr(found.fields), found.__sizeof__(), found.expires is None
 
 
-def test_as_in_a_local_collection(tmp_path):
+def test_replicated_calls_match_a_local_collection(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         db = cluster.nodes["n1"]
         both = [
@@ -73,8 +73,8 @@ def test_as_in_a_local_collection(tmp_path):
             assert strong == local
 
 
-def test_each_call_of_an_entry_has_its_own_time(tmp_path):
-    """Also one that is refused, and one that the core leaves to Python."""
+def test_each_call_of_an_entry_has_its_own_timestamp(tmp_path):
+    """Including a call that is rejected, and one that the core leaves to Python."""
     members, replies = Members(("n1",)), []
     replica = Replica(str(tmp_path), {}, members, 1, lambda entry, given: replies.extend(given))
     create = encoded(
@@ -112,7 +112,10 @@ def test_each_call_of_an_entry_has_its_own_time(tmp_path):
 
 
 def applied(path, entries):
-    """Replies and documents, after entries of (time, calls) about a collection with a unique field."""
+    """Apply entries of (time, calls) to a collection with a unique field.
+
+    Return the replies and the documents.
+    """
     members, replies = Members(("n1",)), []
     named = ["c", 2]
     beginning = [
@@ -143,8 +146,8 @@ def applied(path, entries):
 
 
 @pytest.mark.parametrize("refused", [0, 0.02])
-def test_calls_that_are_applied_together_do_what_they_do_alone(tmp_path, refused):
-    """Also to a document that expires between two of them."""
+def test_batched_calls_match_calls_applied_one_by_one(tmp_path, refused):
+    """Including calls on a document that expires between two of them."""
     chance = random.Random(7)
     calls = [{"method": "put", "args": [str(chance.randrange(40)), {"n": n}]} for n in range(400)]
     for at in range(len(calls)):
@@ -168,8 +171,8 @@ def test_calls_that_are_applied_together_do_what_they_do_alone(tmp_path, refused
     )
 
 
-def test_eventual_documents_reach_other_nodes_as_they_are(tmp_path):
-    """The second time their names are known, and no Python reads them."""
+def test_eventual_documents_replicate_unchanged(tmp_path):
+    """The second time, their field names are known and the core applies them without Python."""
 
     def state(db):
         return {

@@ -33,7 +33,7 @@ def directory(tmp_path):
     return tmp_path / "n1"
 
 
-def test_a_single_node_becomes_the_first(tmp_path, directory):
+def test_standalone_directory_bootstraps_a_cluster(tmp_path, directory):
     with VelocityDB(Config(directory)) as db:
         before = documents(db["jobs"])
     old = {path.name: path.read_bytes() for path in directory.iterdir() if path.is_file()}
@@ -51,11 +51,11 @@ def test_a_single_node_becomes_the_first(tmp_path, directory):
         two["jobs"].update("a", {"n": 7})
         cluster.agree()
         assert (one.stats().documents, one.stats().collections) == (303, 3)
-        assert one.health().checks["cluster"] == "ok: n1 leads" and one.health().ok
+        assert one.health().checks["cluster"] == "ok: the leader is n1" and one.health().ok
         assert two.backup(tmp_path / "all.vdb").documents == 302
         with velocity.connect(cluster.addresses["n1"]) as client:
             assert client.backup(tmp_path / "client.vdb").documents == 303
-            with pytest.raises(velocity.BackupError, match="always whole"):
+            with pytest.raises(velocity.BackupError, match="does not support incremental backups"):
                 client.backup(tmp_path / "more.vdb", since=tmp_path / "client.vdb")
         velocity.restore(tmp_path / "client.vdb", tmp_path / "restored")
         with VelocityDB(Config(tmp_path / "restored")) as restored:
@@ -70,9 +70,8 @@ def test_a_single_node_becomes_the_first(tmp_path, directory):
             assert documents(alone["jobs"]) == documents(one["jobs"])
         assert not list(directory.glob("replicated.*"))
         cluster.stop("n1")
-        for (
-            path
-        ) in directory.iterdir():  # as if it had died before the old collections were dropped
+        # Simulate a crash before the old collections were dropped.
+        for path in directory.iterdir():
             if path.is_file():
                 path.unlink()
         for name, data in old.items():
@@ -83,19 +82,21 @@ def test_a_single_node_becomes_the_first(tmp_path, directory):
         assert len(again["logs"]) == 300
 
 
-def test_whose_documents_would_get_lost(tmp_path, directory):
+def test_directory_with_replicated_collections_must_bootstrap_alone(tmp_path, directory):
     address = "127.0.0.1:9"
-    for settings, says in (
-        ({"join": "127.0.0.1:8"}, "a node that joins gets the cluster's"),
-        ({"peers": {"n2": "127.0.0.1:8"}}, "begin with this node alone"),
+    for settings, message in (
+        ({"join": "127.0.0.1:8"}, "so this node cannot join a cluster"),
+        ({"peers": {"n2": "127.0.0.1:8"}}, "so this node must be the only initial member"),
     ):
-        with pytest.raises(velocity.ConfigError, match=rf"of its own \(jobs, logs\): {says}"):
+        with pytest.raises(
+            velocity.ConfigError, match=rf"non-local collections \(jobs, logs\), {message}"
+        ):
             VelocityDB(Config(directory, cluster=ClusterConfig("n1", address, **settings)))
     with VelocityDB(Config(directory)) as db:
         db["jobs"].put("c", {"n": 9})
 
 
-def test_a_node_without_its_cluster_can_be_served(tmp_path, directory):
+def test_offline_node_directory_can_be_served(tmp_path, directory):
     with Cluster(tmp_path, 1):
         pass
     with (
@@ -112,7 +113,7 @@ def test_a_node_without_its_cluster_can_be_served(tmp_path, directory):
                 client[name].put(id, {})
 
 
-def test_a_node_without_its_cluster_is_read(tmp_path, directory):
+def test_offline_node_directory_is_read_only(tmp_path, directory):
     with Cluster(tmp_path, 1) as cluster:
         before = documents(cluster.nodes["n1"]["jobs"])
     with VelocityDB(Config(directory)) as db:
@@ -129,10 +130,12 @@ def test_a_node_without_its_cluster_is_read(tmp_path, directory):
             lambda: db.create_collection("more"),
             lambda: db.batch([]),
         ):
-            with pytest.raises(velocity.ReadOnlyError, match="belongs to a node of a cluster"):
+            with pytest.raises(
+                velocity.ReadOnlyError, match="directory of a cluster node is read-only"
+            ):
                 write()
-    damaged = next((directory / "replicated").glob("*.seg"))
-    data = bytearray(damaged.read_bytes())
+    corrupt = next((directory / "replicated").glob("*.seg"))
+    data = bytearray(corrupt.read_bytes())
     data[len(data) // 2] ^= 1
-    damaged.write_bytes(data)
-    assert str(damaged) in velocity.verify(directory).errors[0]
+    corrupt.write_bytes(data)
+    assert str(corrupt) in velocity.verify(directory).errors[0]

@@ -1,4 +1,4 @@
-"""`velocity cluster`, and nodes that `velocity serve` runs, with certificates on both sides."""
+"""`velocity cluster`, and nodes run by `velocity serve`, with mutual TLS."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def options_of(made, name):
     return ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key]
 
 
-def test_nodes_and_commands(tmp_path, certificates, capsys):
+def test_cluster_commands_list_add_and_remove_nodes(tmp_path, certificates, capsys):
     one, two = (f"127.0.0.1:{port}" for port in free_ports(2))
     arguments = [
         "serve",
@@ -64,29 +64,29 @@ def test_nodes_and_commands(tmp_path, certificates, capsys):
     with process:
         try:
             assert process.stdout.readline() == f"ready {one}\n"
-            asked = ["--connect", one, *options_of(certificates, "admin")]
+            connection_options = ["--connect", one, *options_of(certificates, "admin")]
             tls = TLSConfig(*files_of(certificates, "n2"))
             with VelocityDB(
                 Config(tmp_path / "n2", cluster=ClusterConfig("n2", two, join=one, tls=tls))
             ) as db:
                 db.create_collection("jobs", consistency="strong").put("a", {})
-                assert main(["cluster", "members", *asked]) == 0
+                assert main(["cluster", "members", *connection_options]) == 0
                 assert [line.split()[:2] for line in capsys.readouterr().out.splitlines()] == [
                     ["n1", one],
                     ["n2", two],
                 ]
                 wrong = ClusterConfig("n3", f"127.0.0.1:{free_ports(1)[0]}", join=one, tls=tls)
 
-                def is_refused():
+                def is_rejected():
                     with pytest.raises(velocity.UnavailableError) as error:
                         VelocityDB(Config(tmp_path / "n3", cluster=wrong, timeout=0.5))
-                    return "'n2' does not speak for node 'n3'" in str(error.value)
+                    return "node 'n3' must be its node id, got 'n2'" in str(error.value)
 
-                eventually(is_refused)
-                assert main(["cluster", "remove", "n3", *asked]) == 0
+                eventually(is_rejected)
+                assert main(["cluster", "remove", "n3", *connection_options]) == 0
                 db.cluster.leave()
-            assert main(["cluster", "add", "n4", two, *asked]) == 0
-            assert main(["cluster", "members", "--json", *asked]) == 0
+            assert main(["cluster", "add", "n4", two, *connection_options]) == 0
+            assert main(["cluster", "members", "--json", *connection_options]) == 0
             members = {
                 each["node_id"]: each
                 for each in map(json.loads, capsys.readouterr().out.splitlines())
@@ -95,7 +95,7 @@ def test_nodes_and_commands(tmp_path, certificates, capsys):
             assert members["n1"]["lag"] is None and members["n4"]["lag"] >= 0
             assert [members[name]["state"] for name in ("n2", "n3")] == ["left", "left"]
             assert members["n4"]["address"] == two
-            assert main(["cluster", "remove", "n9", *asked]) == 1
+            assert main(["cluster", "remove", "n9", *connection_options]) == 1
         finally:
             process.send_signal(signal.SIGTERM)
         assert process.wait(DEADLINE) == 0
@@ -104,7 +104,7 @@ def test_nodes_and_commands(tmp_path, certificates, capsys):
 def test_certificates_are_never_replaced(certificates, capsys):
     before = (certificates / "ca.key").read_bytes()
     assert main(["cluster", "init-certs", str(certificates), "n1=127.0.0.1", "n5"]) == 2
-    assert "n1.pem is there already" in capsys.readouterr().err
+    assert "n1.pem already exists" in capsys.readouterr().err
     assert not (certificates / "n5.pem").exists()
     assert main(["cluster", "init-certs", str(certificates), "n5=db5.example"]) == 0
     assert (certificates / "ca.key").read_bytes() == before
@@ -114,11 +114,18 @@ def test_certificates_are_never_replaced(certificates, capsys):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "message"),
     {
-        ("--peer", "n2=127.0.0.1:9"): "give --node-id, too",
-        ("--node-id", "n1"): "give --listen HOST:PORT once",
-        ("--node-id", "n1", "--listen", "127.0.0.1:9", "--peer", "n2"): "--peer n2: wants a name",
+        ("--peer", "n2=127.0.0.1:9"): "--peer, --join and --metadata require --node-id",
+        ("--node-id", "n1"): "Pass --listen HOST:PORT once",
+        (
+            "--node-id",
+            "n1",
+            "--listen",
+            "127.0.0.1:9",
+            "--peer",
+            "n2",
+        ): "--peer must be NAME=VALUE with a unique name, got 'n2'",
         (
             "--node-id",
             "n1",
@@ -126,11 +133,11 @@ def test_certificates_are_never_replaced(certificates, capsys):
             "127.0.0.1:9",
             "--peer",
             "n1=127.0.0.1:8",
-        ): "'n1' is this node",
-        ("--node-id", "n1", "--listen", "10.0.0.1:9"): "is beyond this machine",
+        ): "peers must not include this node ('n1')",
+        ("--node-id", "n1", "--listen", "10.0.0.1:9"): "10.0.0.1:9 is not a loopback address",
     }.items(),
 )
-def test_what_is_no_node(tmp_path, capsys, arguments, says):
+def test_serve_rejects_invalid_node_options(tmp_path, capsys, arguments, message):
     assert main(["serve", "-d", str(tmp_path / "d"), *arguments]) == 2
-    assert says in capsys.readouterr().err
+    assert message in capsys.readouterr().err
     assert not (tmp_path / "d").exists()

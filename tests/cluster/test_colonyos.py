@@ -1,4 +1,4 @@
-"""The ColonyOS adapter on a cluster: its levels, and processes that are given out once while a node dies."""
+"""The ColonyOS adapter on a cluster: consistency levels, and assignment while a node crashes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def new_process():
     return Process.create(FunctionSpec(conditions=Conditions(colonyname=COLONY, executortype=TYPE)))
 
 
-def test_no_process_is_given_out_twice(tmp_path):
+def test_no_process_is_assigned_twice(tmp_path):
     cluster = Cluster(tmp_path)
     about = json.dumps([str(tmp_path), cluster.addresses, "n3"])
     child = Program(
@@ -72,7 +72,7 @@ def test_no_process_is_given_out_twice(tmp_path):
             join(thread)
         here = given["n1"] + given["n2"]
         assert len({*taken, *here}) == len(taken) + len(here)
-        # One that the dead node took may not have been said.
+        # The killed node may have claimed one process without printing its id.
         assert COUNT - 1 <= len(taken) + len(here) <= COUNT
         holders = {each.id: each["assignedexecutorid"] for each in one["processes"].scan()}
         assert all(holders[id] == name for name, ids in given.items() for id in ids)

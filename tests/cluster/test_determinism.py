@@ -108,7 +108,7 @@ def cluster(tmp_path_factory):
 
 
 @pytest.mark.parametrize("stage", ["$out", "$merge"])
-def test_a_rejected_output_changes_nothing(cluster, stage):
+def test_rejected_output_stage_changes_nothing(cluster, stage):
     db = cluster.nodes["n1"]
 
     def catalogs():
@@ -147,7 +147,7 @@ def test_tied_claims_on_several_nodes_take_each_job_once(cluster):
     cluster.agree()
 
 
-def test_an_empty_document_is_a_result(cluster):
+def test_find_one_and_delete_returns_an_empty_document(cluster):
     empty = cluster.nodes["n1"].create_collection("empty", consistency="strong")
     empty.put_many([("a", {}), ("b", {})])
     assert empty.find_one_and_delete({}) is not None

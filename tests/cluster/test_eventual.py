@@ -1,4 +1,4 @@
-"""Eventual collections of a cluster: each node writes by itself, and all come to the newest writes."""
+"""Eventual collections: each node writes locally, and all converge on the latest writes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
 from support.cluster.nodes import Nodes  # noqa: E402
 from support.waiting import DEADLINE, eventually, join  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
@@ -35,7 +35,7 @@ def documents(db, name="logs"):
 
 
 def converged(cluster, want):
-    """All nodes come to have these fields, under the same versions."""
+    """Wait until all nodes have these fields, with the same versions."""
     all_have(cluster.nodes.values(), want)
 
 
@@ -48,7 +48,7 @@ def all_have(databases, want):
     eventually(equal)
 
 
-def test_the_newest_write_stays_on_all_nodes(cluster):
+def test_latest_write_wins_on_all_nodes(cluster):
     one, two, three = cluster.nodes.values()
     logs = one.create_collection("logs", consistency="eventual")
     logs.create_index("n")
@@ -74,11 +74,13 @@ def test_the_newest_write_stays_on_all_nodes(cluster):
         client["logs"].clear()
         assert len(client["logs"]) == 0
     converged(cluster, {})
-    notes = [db._backend.node.state.eventual.clock_records("logs") for db in cluster.nodes.values()]
-    eventually(lambda: not any(map(len, notes)))  # nothing is kept of what is gone
+    clock_records = [
+        db._backend.node.state.eventual.clock_records("logs") for db in cluster.nodes.values()
+    ]
+    eventually(lambda: not any(map(len, clock_records)))  # the tombstones are reclaimed
 
 
-def test_a_node_that_is_cut_off_goes_on(cluster):
+def test_isolated_node_keeps_accepting_writes(cluster):
     one, two, three = cluster.nodes.values()
     one.create_collection("logs", consistency="eventual").put("a", {"n": 0})
     converged(cluster, {"a": {"n": 0}})
@@ -87,13 +89,13 @@ def test_a_node_that_is_cut_off_goes_on(cluster):
     one["logs"].put("a", {"n": 1})
     one["logs"].put("b", {"n": 2})
     assert one["logs"]["b"]["n"] == 2
-    cluster.stop("n1")  # before anybody has them
+    cluster.stop("n1")  # before the writes are replicated
     for name in cluster.addresses:
         cluster.start(name)
     converged(cluster, {"a": {"n": 1}, "b": {"n": 2}})
 
 
-def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
+def test_replication_continues_after_the_change_feed_overflows(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         one = cluster.nodes["n1"]
         logs = one.create_collection("logs", consistency="eventual")
@@ -101,9 +103,8 @@ def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
         converged(cluster, {"a": {}})
         cluster.stop("n2")
         logs.put("b", {})
-        eventually(
-            lambda: one._backend.node.writes.calls() or not one.cluster.leader()
-        )  # its sender waits
+        # Wait until its sender is blocked.
+        eventually(lambda: one._backend.node.writes.calls() or not one.cluster.leader())
         for _ in range(40):
             logs.put("c", {"data": bytes(8 << 20)})
         logs.put("c", {"n": 1})
@@ -113,7 +114,7 @@ def test_a_node_that_writes_more_than_the_feed_keeps_sends_on(tmp_path):
         converged(cluster, {"b": {}, "c": {"n": 1}})
 
 
-def test_a_node_that_was_away_long(tmp_path, monkeypatch):
+def test_node_converges_after_a_long_outage(tmp_path, monkeypatch):
     monkeypatch.setattr(node, "RETAINED_ENTRIES", 5)
     with Cluster(tmp_path) as cluster:
         one = cluster.nodes["n1"]
@@ -133,7 +134,7 @@ def test_a_node_that_was_away_long(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_documents_larger_than_an_entry(cluster):
+def test_documents_larger_than_a_log_entry_replicate(cluster):
     one, two, _ = cluster.nodes.values()
     large = one.create_collection("large", consistency="eventual")
     large.put("text", {"text": "x" * (15 << 20)})
@@ -145,21 +146,20 @@ def test_documents_larger_than_an_entry(cluster):
     for db in cluster.nodes.values():
         assert len(db["large"]["text"]["text"]) == 15 << 20
         assert len(db["large"]["names"]["list"]) == 250_000
-        eventually(
-            lambda own=db._backend.eventual.own: list(own.scan(prefix="piece/")) == []
-        )  # none is kept
+        # The chunks are deleted afterwards.
+        eventually(lambda own=db._backend.eventual.own: list(own.scan(prefix="piece/")) == [])
     two["large"].delete("text")
     eventually(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
 
 
-def test_what_needs_one_order_is_refused(cluster):
+def test_atomic_operations_and_unique_indexes_are_rejected(cluster):
     one, two, _ = cluster.nodes.values()
     unique = velocity.Schema("logs").add_field("n", velocity.FieldType.INT, unique=True)
     with pytest.raises(ConsistencyError, match="'n' cannot be unique"):
         one.create_collection("logs", unique, consistency="eventual")
     logs = one.create_collection("logs", consistency="eventual")
     logs.put("a", {"n": 1})
-    refused = {
+    rejected = {
         "compare_and_swap": lambda: logs.compare_and_swap("a", {"n": 1}, {"n": 2}),
         "find_one_and_update": lambda: logs.find_one_and_update({}, {"$set": {"n": 2}}),
         "find_one_and_delete": lambda: logs.find_one_and_delete({}),
@@ -167,12 +167,12 @@ def test_what_needs_one_order_is_refused(cluster):
         "popitem": logs.popitem,
         "transact": lambda: one.transact(then=[BatchOperation("delete", "logs", id="a")]),
         "unique": lambda: logs.create_index("n", unique=True),
-        "not of several kinds": lambda: one.batch(
+        "cannot mix these consistency levels": lambda: one.batch(
             [BatchOperation("put", name, id="x", fields={}) for name in ("logs", "here")]
         ),
     }
     one.create_collection("here")
-    for what, call in refused.items():
+    for what, call in rejected.items():
         with pytest.raises(ConsistencyError, match=what):
             call()
     with pytest.raises(ConsistencyError, match="transaction"), two.transaction() as tx:
@@ -185,7 +185,7 @@ def test_what_needs_one_order_is_refused(cluster):
     assert documents(one) == {"a": (1, {"n": 1})}
 
 
-def test_schemas_hold_on_all_nodes(cluster):
+def test_schemas_are_enforced_on_all_nodes(cluster):
     one, two, three = cluster.nodes.values()
     schema = velocity.Schema("logs").add_field("n", velocity.FieldType.INT, required=True)
     one.create_collection("logs", schema, consistency="eventual")
@@ -210,7 +210,7 @@ def test_schemas_hold_on_all_nodes(cluster):
                 handle.delete("a")
 
 
-def test_texts_are_searched(cluster):
+def test_full_text_search_finds_replicated_documents(cluster):
     pytest.importorskip("tantivy")
     one, two, _ = cluster.nodes.values()
     schema = velocity.Schema("logs").add_field("text", velocity.FieldType.STRING, fulltext=True)
@@ -219,12 +219,12 @@ def test_texts_are_searched(cluster):
         eventually(lambda level=level: [hit.id for hit in two[level].search("start")] == ["a"])
 
 
-def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
+def test_unindexable_document_does_not_stop_a_node(cluster):
     one, two, _ = cluster.nodes.values()
     logs = one.create_collection("logs", consistency="eventual")
     two._backend.sender.stop()
     two["logs"].put("long", {"s": "x" * 2000})
-    with pytest.raises(velocity.SchemaError, match="document long"):
+    with pytest.raises(velocity.SchemaError, match="document 'long'"):
         two["logs"].create_index("s")
     logs.create_index("s")
     logs.create_index("n")
@@ -233,7 +233,7 @@ def test_an_index_that_cannot_take_a_document_stops_no_node(cluster):
     logs.put("a", {"n": 1})
     converged(cluster, {"long": {"s": "x" * 2000}, "a": {"n": 1}})
     for db in cluster.nodes.values():
-        # A node builds its indexes again after it has stored the document.
+        # A node rebuilds its indexes after it has stored the document.
         eventually(lambda db=db: [index.name for index in db["logs"].indexes] == ["n_1"])
         assert db["logs"].find_one({"s": "x" * 2000}).id == "long"
 
@@ -256,7 +256,7 @@ def test_nothing_is_lost_when_all_processes_are_killed(tmp_path):
             all_have(clients, {f"{k}-{n}": {"n": n} for k in range(3) for n in range(50) if n != k})
 
 
-def test_batches_say_what_is_wrong(cluster):
+def test_invalid_batch_is_rejected_and_changes_nothing(cluster):
     one = cluster.nodes["n1"]
     one.create_collection("logs", consistency="eventual")
     put = BatchOperation("put", "logs", id="a", fields={})
@@ -267,7 +267,7 @@ def test_batches_say_what_is_wrong(cluster):
     assert len(one["logs"]) == 0
 
 
-def test_methods_of_the_database_are_those_of_the_collection(cluster):
+def test_database_methods_match_collection_methods(cluster):
     one = cluster.nodes["n1"]
     for level in ("eventual", "strong"):
         one.create_collection(level, consistency=level)
@@ -281,20 +281,20 @@ def test_methods_of_the_database_are_those_of_the_collection(cluster):
         one.find_one_and_update("eventual", {}, {"$set": {"n": 3}})
 
 
-def test_sync_writes_holds(tmp_path):
+def test_sync_writes_waits_for_the_sync(tmp_path):
     with Cluster(tmp_path, 2, sync_writes=True) as cluster, ThreadPoolExecutor() as threads:
         logs = cluster.nodes["n1"].create_collection("logs", consistency="eventual")
         logs.put("a", {})
         converged(cluster, {"a": {}})
-        with disk_stands_still("n1/eventual") as waits:
+        with blocked_syncs("n1/eventual") as waits:
             put = threads.submit(logs.put, "b", {})
             assert waits.wait(30) and not put.done()
         assert put.result(DEADLINE) == 1
         converged(cluster, {"a": {}, "b": {}})
 
 
-def test_own_writes_come_back_when_their_collection_was_made_anew(tmp_path):
-    """A node that goes through the log again drops what came later, and makes it again."""
+def test_own_writes_are_restored_after_their_collection_is_recreated(tmp_path):
+    """A node that replays the Raft log drops newer collections and creates them again."""
     members = Members(("n1", "n2"))
     state = DocumentStateMachine(str(tmp_path), {}, "n1", members, 1, lambda entry, replies: None)
 

@@ -1,8 +1,9 @@
-"""A member that lacks what was written is named by the leader."""
+"""Replication lag in health checks, metrics and reads."""
 
 from __future__ import annotations
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -16,11 +17,11 @@ from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity.py.cli.web.routes import respond  # noqa: E402
 from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
-from velocity.py.monitoring import alerts as alarms  # noqa: E402
+from velocity.py.monitoring import alerts  # noqa: E402
 
 
-def test_a_member_that_is_gone(tmp_path, monkeypatch):
-    monkeypatch.setattr(alarms, "LAG", 1.0)
+def test_dead_member_is_reported_with_its_lag(tmp_path, monkeypatch):
+    monkeypatch.setattr(alerts, "LAG", 1.0)
     monkeypatch.setattr(peers, "DEAD_AFTER", 1.0)
     with Cluster(tmp_path) as cluster:
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
@@ -33,7 +34,7 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
             return " ".join(db.health().checks["cluster"] for db in cluster.nodes.values())
 
         eventually(lambda: texts().count(f"warning: {away} is dead (Connection refused)") == 2)
-        eventually(lambda: " and lacks the last" in texts())  # on the leader
+        eventually(lambda: re.search(r" and is \d+ seconds behind", texts()))  # on the leader
         assert all(db.health().ok for db in cluster.nodes.values())
         leads = next(db for name, db in cluster.nodes.items() if name not in db.cluster.lags())
         shown = {each["node_id"]: each for each in json.loads(respond(leads, "/cluster", {}).body)}
@@ -47,8 +48,8 @@ def test_a_member_that_is_gone(tmp_path, monkeypatch):
         )
 
 
-def test_what_a_follower_knows(tmp_path, monkeypatch):
-    """How far it is behind, and whether the clocks of the nodes agree. Here they are one."""
+def test_follower_reports_its_lag_and_clock_skew(tmp_path, monkeypatch):
+    """All nodes share one clock here, so the test lowers the alert thresholds."""
     with Cluster(tmp_path) as cluster:
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         cluster.nodes[leader].create_collection("jobs", consistency="strong")
@@ -58,7 +59,9 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
         )
         ahead = eventually(
             lambda: (
-                (said := follower._backend.node.peers.clock_offsets()) and len(said) == 2 and said
+                (offsets := follower._backend.node.peers.clock_offsets())
+                and len(offsets) == 2
+                and offsets
             )
         )
         assert all(-1 < by <= 0 for by in ahead.values())
@@ -67,17 +70,17 @@ def test_what_a_follower_knows(tmp_path, monkeypatch):
             eventually(lambda: client.stats().collections == 1 and 0 < client.stats().lag < 1)
             metrics = {each.name: each.samples for each in follower.metrics().collect()}
         assert metrics["velocity_clients"][0].value == 1 <= metrics["velocity_term"][0].value
-        leads = {each.labels["node"]: each.value for each in metrics["velocity_member_leads"]}
+        leads = {each.labels["node"]: each.value for each in metrics["velocity_member_is_leader"]}
         assert leads == {each: each == leader for each in ("n1", "n2", "n3")}
         assert [each.labels["node"] for each in metrics["velocity_member_lag_seconds"]] == [name]
-        monkeypatch.setattr(alarms, "LAG", 0.0)
-        monkeypatch.setattr(alarms, "CLOCK_SKEW", 0.0)
+        monkeypatch.setattr(alerts, "LAG", 0.0)
+        monkeypatch.setattr(alerts, "CLOCK_SKEW", 0.0)
         checks = follower.health().checks
-        assert f"{name} lacks the last 0 seconds" in checks["cluster"]
-        assert checks["clock"].startswith("warning: clocks differ from the one here: that of n")
+        assert f"{name} is 0 seconds behind" in checks["cluster"]
+        assert checks["clock"].startswith("warning: clock skew relative to this node: n")
 
 
-def test_a_weaker_read_says_how_old_it_may_be(tmp_path):
+def test_weaker_read_reports_its_staleness(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         leader = eventually(lambda: cluster.nodes["n1"].cluster.leader())
         name, follower = next(each for each in cluster.nodes.items() if each[0] != leader)

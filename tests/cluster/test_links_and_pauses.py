@@ -1,4 +1,4 @@
-"""Links and disks that fail, nodes that stand still, and a rolling restart: no acknowledged write is lost."""
+"""No acknowledged write is lost under link and disk faults, pauses and a rolling restart."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from support.cluster.replacing import FAULTS, check, counted  # noqa: E402
 
 
 @pytest.mark.slow
-def test_clients_count_while_nodes_fail(tmp_path):
+def test_acknowledged_increments_survive_node_faults(tmp_path):
     with counted(tmp_path) as (nodes, counting):
         for fault in FAULTS:
             fault(nodes, counting, random.Random(1))

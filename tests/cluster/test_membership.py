@@ -1,4 +1,4 @@
-"""Nodes come, leave and are replaced, while the others go on."""
+"""Nodes join, leave and are replaced while the cluster stays available."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def roles(db):
     }
 
 
-def test_nodes_come_and_go_under_load(tmp_path):
+def test_nodes_join_and_leave_under_load(tmp_path):
     with Cluster(tmp_path, timeout=60) as cluster:
         one, two, three = cluster.nodes.values()
         counts = one.create_collection("counts", consistency="strong")
@@ -45,7 +45,7 @@ def test_nodes_come_and_go_under_load(tmp_path):
         assert {member.metadata.get("rack") for member in two.cluster.members()} == {None, 4}
 
         leaves = next(name for name in ("n1", "n3") if name != two.cluster.leader())
-        two.cluster.remove_node(leaves)  # the learner takes its seat
+        two.cluster.remove_node(leaves)  # the learner takes its voter slot
         eventually(lambda: roles(two).get("n4") == "voter")
         assert leaves not in roles(two)
         eventually(
@@ -58,7 +58,7 @@ def test_nodes_come_and_go_under_load(tmp_path):
         assert cluster.nodes[leaves]["counts"].get("c", consistency="local")["n"] > 0
 
         leader = eventually(two.cluster.leader)
-        if leader != "n2":  # it hands over before it goes
+        if leader != "n2":  # it transfers the leadership before it leaves
             cluster.nodes[leader].cluster.leave()
             assert leader not in roles(two)
         stop.set()
@@ -70,13 +70,12 @@ def test_nodes_come_and_go_under_load(tmp_path):
             cluster.start(left)
 
 
-def test_all_that_a_node_knew_have_gone(tmp_path):
+def test_node_rejoins_after_all_its_known_peers_were_replaced(tmp_path):
     with Cluster(tmp_path, timeout=60) as cluster:
         one = cluster.nodes["n1"]
         one.create_collection("jobs", consistency="strong").put("a", {})
-        eventually(
-            lambda: cluster.nodes["n3"]._backend.node.replica.members.cluster
-        )  # it knows which one it is of
+        # Wait until n3 has the cluster id.
+        eventually(lambda: cluster.nodes["n3"]._backend.node.replica.members.cluster)
         cluster.agree()
         cluster.stop("n3")
         for new in ("n4", "n5"):
@@ -86,28 +85,27 @@ def test_all_that_a_node_knew_have_gone(tmp_path):
             eventually(lambda new=new: roles(four)[new] != "learner")
             four.cluster.remove_node(old)
             cluster.stop(old)
-        assert cluster.start("n3")["jobs"]["a"].version == 1  # it was away
-        assert (
-            cluster.join("n6", "n4")["jobs"]["a"].version == 1
-        )  # the log begins with those who have gone
+        assert cluster.start("n3")["jobs"]["a"].version == 1  # it was down during the changes
+        # The Raft log starts with members that have since been removed.
+        assert cluster.join("n6", "n4")["jobs"]["a"].version == 1
         cluster.agree()
 
 
-def test_what_is_no_way_to_join(tmp_path):
+def test_invalid_membership_changes_are_rejected(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.nodes["n1"]
-        with pytest.raises(velocity.ConfigError, match="'n1' is the only one that votes"):
+        with pytest.raises(velocity.ConfigError, match="'n1': it is the only voter"):
             one.cluster.leave()
-        with pytest.raises(velocity.NotFoundError, match="there is no node 'n9'"):
+        with pytest.raises(velocity.NotFoundError, match="node 'n9' is not a member"):
             one.cluster.remove_node("n9")
-        with pytest.raises(velocity.ConfigError, match="no name of a node"):
+        with pytest.raises(velocity.ConfigError, match="a node id must be .* got 'a b'"):
             one.cluster.add_node("a b", "127.0.0.1:9")
-        with pytest.raises(velocity.ConfigError, match="'n1' is in the cluster already, at"):
+        with pytest.raises(velocity.ConfigError, match="'n1' is already a member at"):
             one.cluster.add_node("n1", "127.0.0.1:9")
-        with pytest.raises(velocity.ConfigError, match="'n1' is in the cluster already, at"):
+        with pytest.raises(velocity.ConfigError, match="'n1' is already a member at"):
             other = ClusterConfig("n1", "127.0.0.1:9", join=cluster.addresses["n1"])
             VelocityDB(Config(tmp_path / "n1b", cluster=other))
-        with VelocityDB(Config(tmp_path / "n1b")) as db:  # it is as if nothing had happened
+        with VelocityDB(Config(tmp_path / "n1b")) as db:  # the failed join left no trace
             db.create_collection("c").put("a", {})
         with pytest.raises(velocity.ConfigError, match="belongs to node 'n1', not to 'n7'"):
             cluster.stop("n1")
@@ -115,12 +113,12 @@ def test_what_is_no_way_to_join(tmp_path):
                 Config(tmp_path / "n1", cluster=ClusterConfig("n7", cluster.addresses["n1"]))
             )
         alone = ClusterConfig("n8", "127.0.0.1:9", join=cluster.addresses["n1"])
-        with pytest.raises(velocity.UnavailableError, match="no server answers"):
+        with pytest.raises(velocity.UnavailableError, match="cannot connect to a server"):
             VelocityDB(Config(tmp_path / "n8", cluster=alone, timeout=0.1))
         assert not (tmp_path / "n8" / "journal").exists()
 
 
-def test_with_asyncio(tmp_path):
+def test_membership_changes_with_asyncio(tmp_path):
     async def main(address):
         async with velocity.aio.connect(address) as db:
             changed = asyncio.Queue()
@@ -136,22 +134,22 @@ def test_with_asyncio(tmp_path):
         run_async(main(cluster.addresses["n1"]))
 
 
-def test_a_plain_database_has_no_cluster(tmp_path):
-    with VelocityDB() as db, pytest.raises(velocity.ConfigError, match="no node of a cluster"):
+def test_standalone_database_has_no_cluster(tmp_path):
+    with VelocityDB() as db, pytest.raises(velocity.ConfigError, match="not part of a cluster"):
         _ = db.cluster
 
 
-def test_a_node_that_was_added_is_not_told_otherwise(tmp_path):
-    """The majority is lost just after it has agreed."""
+def test_add_node_succeeds_if_the_majority_is_lost_afterwards(tmp_path):
+    """The majority is lost right after the change is committed."""
     with Cluster(tmp_path, 2) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
-        asked = next(db for name, db in cluster.nodes.items() if name != leader)
-        agree = asked._backend.node.change_membership
+        follower = next(db for name, db in cluster.nodes.items() if name != leader)
+        change_membership = follower._backend.node.change_membership
 
-        def agree_and_lose(*what):
-            agree(*what)
+        def change_and_stop_leader(*what):
+            change_membership(*what)
             cluster.stop(leader)
 
-        asked._backend.node.change_membership = agree_and_lose
-        asked.cluster.add_node("n3", f"127.0.0.1:{free_ports(1)[0]}")
-        assert "n3" in roles(asked)
+        follower._backend.node.change_membership = change_and_stop_leader
+        follower.cluster.add_node("n3", f"127.0.0.1:{free_ports(1)[0]}")
+        assert "n3" in roles(follower)

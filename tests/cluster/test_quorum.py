@@ -10,7 +10,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
 from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import BatchOperation  # noqa: E402
 from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
@@ -19,7 +19,7 @@ from velocity.py.cluster.raft.timing import Timing  # noqa: E402
 from velocity.py.runtime.runner import Runner  # noqa: E402
 
 
-def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
+def test_quorum_reads_continue_without_a_leader(tmp_path, monkeypatch, capsys):
     with Cluster(tmp_path, timeout=1.5) as cluster:
         one = next(iter(cluster.nodes.values()))
         for level in ("quorum", "strong"):
@@ -51,7 +51,7 @@ def test_reads_go_on_without_a_leader(tmp_path, monkeypatch, capsys):
 
 
 def test_a_read_on_a_follower_counts_once_for_the_cache(tmp_path):
-    """Else a loop over all documents would push those out that are read often."""
+    """Otherwise a loop over all documents would evict the frequently read ones."""
     with Cluster(tmp_path, 2, storage_mode="persistent", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="quorum").put("a", {})
         cluster.agree()
@@ -85,7 +85,7 @@ def ways_to_write(db, client):
     ]
 
 
-def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
+def test_writes_wait_for_quorum_size_acknowledgements(tmp_path):
     with Cluster(tmp_path, quorum_size=3, timeout=60) as cluster, ThreadPoolExecutor(12) as threads:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         follower, slow = (name for name in cluster.nodes if name != leader)
@@ -102,7 +102,7 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
                 for each in zip((leader, follower), clients)
                 for way in ways_to_write(cluster.nodes[each[0]], each[1])
             ]
-            with disk_stands_still(f"{slow}/journal"):
+            with blocked_syncs(f"{slow}/journal"):
                 writes = [threads.submit(way, f"w{n}") for n, way in enumerate(ways)]
                 eventually(lambda: len(stock) == len(ways))
                 jobs.put("a", {})
@@ -113,7 +113,7 @@ def test_writes_wait_for_as_many_nodes_as_quorum_size_says(tmp_path):
         cluster.stop(slow)
         jobs.put("b", {})
         with pytest.raises(
-            velocity.UnavailableError, match="not the 3 nodes that quorum_size asks for"
+            velocity.UnavailableError, match="fewer than quorum_size=3 nodes acknowledged"
         ) as error:
             cluster.nodes[leader]._backend.node.await_acks(3, 0.1)
         assert error.value.outcome == "unknown"

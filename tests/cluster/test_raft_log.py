@@ -35,7 +35,7 @@ def step(log, luck, share):
         log.align_with_state(somewhere + int(4 * share), log.term + 1, MEMBERS)
 
 
-def test_the_disk_is_as_its_model(tmp_path, monkeypatch):
+def test_log_store_matches_its_model(tmp_path, monkeypatch):
     monkeypatch.setattr(log_store, "BATCH_BYTES", 300)
     choose, model = random.Random(1), RaftLog(SimulatedLogStore(MEMBERS, 1))
     for _ in range(12):
@@ -56,7 +56,7 @@ def test_the_disk_is_as_its_model(tmp_path, monkeypatch):
         disk.close()
 
 
-def test_large_entries_do_not_pile_up(tmp_path, monkeypatch):
+def test_large_entries_are_compacted(tmp_path, monkeypatch):
     monkeypatch.setattr(node, "RETAINED_BYTES", 100_000)
     with Cluster(tmp_path, 1) as cluster:
         files = cluster.nodes["n1"].create_collection("files", consistency="strong")

@@ -11,7 +11,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
 from support.waiting import DEADLINE, eventually, join, waitpid  # noqa: E402
 from velocity.py.server import threads as server_threads  # noqa: E402
 from velocity.py.wire.frames import CALL, ERROR  # noqa: E402
@@ -34,7 +34,7 @@ def together(work):
         join(thread)
 
 
-def test_each_thread_gets_its_own_answers(cluster):
+def test_each_thread_gets_its_own_replies(cluster):
     address = cluster.addresses["n1"]
     counts, wrong = [0] * THREADS, []
     with velocity.connect(address) as db:
@@ -60,7 +60,7 @@ def test_each_thread_gets_its_own_answers(cluster):
         assert db._backend.multiplexer._shared is not None, "no thread waited for another"
 
 
-def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
+def test_follower_reads_share_a_connection_and_see_every_write(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         (follower,) = set(cluster.nodes) - {leader}
@@ -82,7 +82,7 @@ def test_reads_on_a_follower_share_a_connection_and_see_all(tmp_path):
             assert len(db._backend.pool._idle) <= 2
 
 
-def test_a_call_of_no_form_stops_no_node(cluster):
+def test_malformed_call_does_not_stop_a_node(cluster):
     with velocity.connect(cluster.addresses["n1"]) as db:
         jobs = db.create_collection("jobs", consistency="strong")
         jobs.put("a", {})
@@ -92,7 +92,7 @@ def test_a_call_of_no_form_stops_no_node(cluster):
         assert jobs.put("a", {}) == 2
 
 
-def test_a_fork_has_a_connection_of_its_own(cluster):
+def test_fork_has_its_own_connection(cluster):
     with velocity.connect(cluster.addresses["n1"]) as db:
         jobs = db.create_collection("jobs", consistency="strong")
         together(lambda n: [jobs.put(f"{n}", {"i": i}) for i in range(WRITES)])
@@ -105,14 +105,14 @@ def test_a_fork_has_a_connection_of_its_own(cluster):
         assert len(jobs) == 3 * THREADS
 
 
-def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
-    """Without them it could not answer a write that it has begun."""
+def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
+    """Otherwise it could not complete a write that is in flight."""
     monkeypatch.setattr(server_threads, "GRACE", 60)
     with Cluster(tmp_path, 2, timeout=60) as cluster, ThreadPoolExecutor() as threads:
         one = cluster.nodes["n1"]
         with velocity.connect(cluster.addresses["n1"], timeout=60) as db:
             jobs = db.create_collection("jobs", consistency="strong")
-            with disk_stands_still("/n2/journal/"):
+            with blocked_syncs("/n2/journal/"):
                 written = threads.submit(jobs.put, "a", {})
                 eventually(one._backend.node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
@@ -121,8 +121,8 @@ def test_a_node_that_stops_still_hears_the_others(tmp_path, monkeypatch):
             stopped.result(DEADLINE)
 
 
-def test_a_server_that_stops_answers_what_it_has_begun(cluster):
-    """What it has not begun goes to the next one: no write is made twice, none is lost."""
+def test_stopping_server_completes_calls_in_flight(cluster):
+    """Calls that it has not started go to the next server. No write is duplicated or lost."""
     made = [0] * THREADS
     with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as db:
         jobs = db.create_collection("jobs", consistency="strong")

@@ -1,4 +1,4 @@
-"""A node with TLS refuses who does not belong to it, logs that, and serves on."""
+"""A node with TLS rejects unauthorized peers, logs them, and keeps serving."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ HOST = "127.0.0.1"
 
 
 def relay(listener, port):
-    """Pass one connection on; all that its client has sent."""
+    """Proxy one connection, and return everything that its client sent."""
     sent = b""
     with (
         accept(listener) as client,
@@ -34,8 +34,8 @@ def relay(listener, port):
     return sent
 
 
-def say(port, data, context=None):
-    """Until the node ends the connection."""
+def send_raw(port, data, context=None):
+    """Send the data, and wait until the node closes the connection."""
     with (
         contextlib.suppress(OSError),
         socket.create_connection((HOST, port), timeout=DEADLINE) as plain,
@@ -45,7 +45,7 @@ def say(port, data, context=None):
             wait_until_closed(connected)
 
 
-def test_strangers_are_refused(tmp_path, caplog):
+def test_unauthorized_connections_are_rejected_and_logged(tmp_path, caplog):
     for authority in ("ours", "theirs"):
         assert (
             main(["cluster", "init-certs", str(tmp_path / authority), f"n1={HOST}", f"n2={HOST}"])
@@ -69,20 +69,20 @@ def test_strangers_are_refused(tmp_path, caplog):
                 f"{HOST}:{listener.getsockname()[1]}", tls=tls("n2"), timeout=60
             ) as client:
                 client["jobs"].put("a", {})
-        strangers = {
+        clients = {
             "replayed frames": (recorded.result(DEADLINE), None),
             "no certificate": (b"x", ssl.create_default_context(cafile=tmp_path / "ours/ca.pem")),
             "another authority": (b"x", tls("n2", "theirs").for_client()),
             "garbage": (b"\xff" * 100, tls("n2").for_client()),
         }
-        for stranger in strangers.values():
+        for unauthorized in clients.values():
             caplog.clear()
-            say(port, *stranger)
-            eventually(lambda: "a connection was" in caplog.text)
+            send_raw(port, *unauthorized)
+            eventually(lambda: "the connection from" in caplog.text)
         with velocity.open(
             tmp_path / "n2",
             cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2")),
         ):
-            eventually(lambda: "'n2' is no node of this cluster" in caplog.text)
+            eventually(lambda: "'n2' is not a member of the cluster" in caplog.text)
         with velocity.connect(address, tls=tls("n2"), timeout=60) as client:
             assert client["jobs"].put("a", {}) == 2

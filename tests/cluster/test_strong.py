@@ -1,4 +1,4 @@
-"""Strong collections of a cluster: one order of all writes, on all nodes."""
+"""Strong collections: all nodes apply all writes in the same order."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_a_node_keeps_a_bounded_number_of_handles_for_its_clients(tmp_path):
         assert sum(each._backend is backend for each in handles) < 300
 
 
-def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):
+def test_nodes_are_idle_while_they_have_a_leader_and_are_up_to_date(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         leader = eventually(cluster.nodes["n1"].cluster.leader)
         (follower,) = [db._backend.node for name, db in cluster.nodes.items() if name != leader]
@@ -47,7 +47,7 @@ def test_nodes_rest_while_they_are_led_and_have_applied_all(tmp_path):
         eventually(lambda: not follower._idle)
 
 
-def test_all_nodes_have_one_state(cluster):
+def test_all_nodes_reach_the_same_state(cluster):
     one, two, three = cluster.nodes.values()
     schema = velocity.Schema("jobs").add_field("n", velocity.FieldType.INT, unique=True)
     jobs = one.create_collection("jobs", schema, consistency="strong")
@@ -55,7 +55,7 @@ def test_all_nodes_have_one_state(cluster):
     assert two["jobs"].insert("a", {"n": 1, "state": "waiting"}) == 1
     assert three["jobs"]["a"]["n"] == 1
     with pytest.raises(
-        velocity.DuplicateKeyError, match="collection 'jobs' already has a document 'a'"
+        velocity.DuplicateKeyError, match="document 'a' already exists in collection 'jobs'"
     ):
         three["jobs"].insert("a", {})
     with pytest.raises(velocity.UniqueError):
@@ -80,13 +80,13 @@ def test_all_nodes_have_one_state(cluster):
 
 
 class Other(str):
-    """Equal to itself alone."""
+    """A string that is equal only to itself."""
 
     __eq__ = object.__eq__
     __hash__ = object.__hash__
 
 
-def test_what_cannot_be_stored_stops_no_node(cluster):
+def test_unsupported_value_does_not_stop_a_node(cluster):
     one, two, _ = cluster.nodes.values()
     things = one.create_collection("things", consistency="strong")
     deep = [{1}]
@@ -99,8 +99,8 @@ def test_what_cannot_be_stored_stops_no_node(cluster):
     assert list(things) == ["b"]
 
 
-def test_what_is_no_id_stops_no_node(cluster):
-    """A read of a quorum document asks the other nodes about its id."""
+def test_invalid_id_does_not_stop_a_node(cluster):
+    """A quorum read sends the id to the other nodes."""
     next(iter(cluster.nodes.values())).create_collection("things", consistency="quorum")
     for db in cluster.nodes.values():
         for id in ("", "x" * 1025, "\ud800"):
@@ -121,7 +121,7 @@ def test_calls_on_a_closed_node_do_not_wait(tmp_path):
             call()
 
 
-def test_claims_are_given_out_once(cluster):
+def test_each_job_is_claimed_once(cluster):
     jobs = next(iter(cluster.nodes.values())).create_collection("jobs", consistency="strong")
     jobs.put_many((f"j{n}", {"state": "waiting"}) for n in range(60))
     taken = []
@@ -144,7 +144,7 @@ def test_claims_are_given_out_once(cluster):
     assert sorted(taken) == sorted(f"j{n}" for n in range(60))
 
 
-def test_a_node_that_was_away_gets_a_snapshot(tmp_path, monkeypatch):
+def test_lagging_node_catches_up_from_a_snapshot(tmp_path, monkeypatch):
     monkeypatch.setattr(node, "RETAINED_ENTRIES", 20)
     with Cluster(tmp_path) as cluster:
         away = next(name for name, db in cluster.nodes.items() if db.cluster.leader() != name)
@@ -158,12 +158,12 @@ def test_a_node_that_was_away_gets_a_snapshot(tmp_path, monkeypatch):
         cluster.agree()
         back["items"].put("new", {})
         assert "new" in one["items"]
-    with Cluster(tmp_path) as cluster:  # all of them anew, from their disks
+    with Cluster(tmp_path) as cluster:  # restart all nodes from their directories
         pass
 
 
-def test_all_nodes_create_a_collection_at_once(cluster):
-    """As programs do that start together."""
+def test_all_nodes_create_a_collection_concurrently(cluster):
+    """As programs do that start at the same time."""
     together, made = threading.Barrier(3), []
 
     def create(db):
@@ -184,13 +184,13 @@ def test_local_collections_stay_local(cluster):
     one.create_collection("cache").put("a", {"n": 1})
     assert "cache" in one and "cache" not in two
     one.create_collection("jobs", consistency="strong")
-    with pytest.raises(velocity.ConsistencyError, match="not of several kinds"):
+    with pytest.raises(velocity.ConsistencyError, match="cannot mix these consistency levels"):
         one.batch(
             [velocity.BatchOperation("put", name, id="x", fields={}) for name in ("cache", "jobs")]
         )
 
 
-def test_without_a_majority(cluster):
+def test_only_local_reads_succeed_without_a_majority(cluster):
     names = list(cluster.nodes)
     one = cluster.nodes[names[0]]
     jobs = one.create_collection("jobs", consistency="strong")
@@ -198,7 +198,7 @@ def test_without_a_majority(cluster):
     for name in names[1:]:
         cluster.stop(name)
     with pytest.raises(
-        velocity.UnavailableError, match="a majority of n1, n2, n3 must run"
+        velocity.UnavailableError, match=r"majority of the voters \(n1, n2, n3\) must be running"
     ) as error:
         jobs.put("b", {})
     assert error.value.outcome in ("unknown", "not-applied")
@@ -209,8 +209,8 @@ def test_without_a_majority(cluster):
     assert states == {names[0]: "alive", names[1]: "dead", names[2]: "dead"}
 
 
-def test_a_write_that_was_not_applied_never_is(tmp_path):
-    """It waited for a leader in vain, and one is elected later."""
+def test_write_reported_as_not_applied_is_never_applied(tmp_path):
+    """The write times out without a leader, and one is elected later."""
     with Cluster(tmp_path, 2) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong")
         cluster.agree()
@@ -227,7 +227,7 @@ def test_a_write_that_was_not_applied_never_is(tmp_path):
         assert jobs.get("a", consistency="local") is None
 
 
-def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
+def test_waiting_calls_do_not_block_node_shutdown(tmp_path, monkeypatch):
     """A client writes without a majority, and would wait for an hour."""
     monkeypatch.setattr(threads, "GRACE", 0.1)
     with Cluster(tmp_path, 2, timeout=3600) as cluster:
@@ -251,22 +251,31 @@ def test_calls_that_wait_do_not_keep_a_node(tmp_path, monkeypatch):
             assert errors == ["unknown"]
 
 
-WRONG = {
-    "itself": ({"node_id": "a", "peers": {"a": "127.0.0.1:1"}}, "among its peers"),
-    "two alike": ({"node_id": "a", "peers": {"b": "127.0.0.1:9"}}, "two nodes have the address"),
-    "far away": ({"node_id": "a", "peers": {"b": "10.0.0.1:9"}}, "beyond this machine"),
-    "a name": ({"node_id": "a b"}, "no name of a node"),
+INVALID = {
+    "itself": (
+        {"node_id": "a", "peers": {"a": "127.0.0.1:1"}},
+        r"peers must not include this node \('a'\)",
+    ),
+    "duplicate address": (
+        {"node_id": "a", "peers": {"b": "127.0.0.1:9"}},
+        "two nodes have the same address",
+    ),
+    "not loopback": (
+        {"node_id": "a", "peers": {"b": "10.0.0.1:9"}},
+        "10.0.0.1:9 is not a loopback address",
+    ),
+    "node id": ({"node_id": "a b"}, "a node id must be .* got 'a b'"),
 }
 
 
-@pytest.mark.parametrize("what", WRONG)
-def test_what_is_no_cluster(what):
-    settings, says = WRONG[what]
-    with pytest.raises(velocity.ConfigError, match=says):
+@pytest.mark.parametrize("what", INVALID)
+def test_invalid_cluster_config_is_rejected(what):
+    settings, message = INVALID[what]
+    with pytest.raises(velocity.ConfigError, match=message):
         ClusterConfig(listen="127.0.0.1:9", **settings)
 
 
-def test_garbage_is_refused_and_the_node_goes_on(cluster):
+def test_node_rejects_garbage_and_keeps_serving(cluster):
     import socket
 
     host, port = cluster.addresses["n1"].split(":")
@@ -279,27 +288,26 @@ def test_garbage_is_refused_and_the_node_goes_on(cluster):
 
 
 def test_nothing_is_lost_when_processes_are_killed(tmp_path):
-    """Every acknowledged step counts, once: while nodes are killed, and after all are."""
+    """Every acknowledged increment is applied once, whether one node is killed or all are."""
     with counted(tmp_path) as (nodes, counting):
         for name in ("n1", "n2", "n3", "n1"):
-            counting.go_on()
+            counting.wait_for_progress()
             nodes.kill(name)
             nodes.start(name)
-        counting.go_on()
+        counting.wait_for_progress()
         counting.end()
         nodes.kill_all()
         nodes.start_all()
         check(nodes, counting)
 
 
-def test_handles_outlast_a_snapshot(tmp_path):
+def test_handles_stay_valid_after_a_snapshot_is_installed(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.nodes["n1"]
         jobs = one.create_collection("jobs", consistency="strong")
         jobs.put("a", {})
-        eventually(
-            lambda: jobs["a"].version and jobs._local is not None
-        )  # which is read under a lease
+        # Wait until the handle reads locally, under a lease.
+        eventually(lambda: jobs["a"].version and jobs._local is not None)
         with one._backend.node._drive_lock:
             one._backend.node.replica.db.backup(tmp_path / "snapshot")
             one._backend.node.replica.install(str(tmp_path / "snapshot"))

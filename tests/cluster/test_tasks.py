@@ -1,4 +1,7 @@
-"""velocity.aio on a node and as its client: calls about one document take no thread, and the loop never waits."""
+"""velocity.aio on a node and as its client.
+
+Single-document calls use no thread and never block the event loop.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, disk_stands_still  # noqa: E402
+from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
 from support.waiting import eventually, run_async  # noqa: E402
 from velocity import aio  # noqa: E402
 from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
@@ -21,7 +24,7 @@ TASKS = 100
 
 @contextlib.asynccontextmanager
 async def opened(cluster, client):
-    """The database of the tasks, and the node n1."""
+    """Yield the database that the tasks use, and the node n1."""
     config = cluster.config("n1")
     async with contextlib.AsyncExitStack() as stack:
         db = await stack.enter_async_context(
@@ -34,7 +37,7 @@ async def opened(cluster, client):
 
 
 @pytest.mark.parametrize("client", [False, True], ids=["embedded", "client"])
-def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
+def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
     async def work(jobs, id):
         assert await jobs.insert(id, {"n": 0}) == 1
         with pytest.raises(velocity.DuplicateKeyError, match=f"'{id}'"):
@@ -53,7 +56,7 @@ def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
         async with opened(Cluster(tmp_path, 1, timeout=60), client) as (db, node):
             jobs = await db.create_collection("jobs", consistency="strong")
             await jobs.put("a", {})
-            with disk_stands_still("/journal/") as waits:
+            with blocked_syncs("/journal/") as waits:
                 first = asyncio.create_task(db.put("jobs", "a", {}))
                 await asyncio.to_thread(waits.wait)
                 given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
@@ -65,20 +68,22 @@ def test_many_are_in_flight_and_each_gets_its_own_answer(tmp_path, client):
     run_async(main())
 
 
-def test_without_a_majority_they_end_in_time(tmp_path):
+def test_calls_time_out_without_a_majority_and_do_not_block_the_loop(tmp_path):
     with Cluster(tmp_path, 2, storage_mode="memory-first", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong")
-    cluster.settings["timeout"] = 0.5  # a call that is over before its task waits would not yield
+    cluster.settings["timeout"] = 0.5  # a call that completes before its task waits would not yield
 
     async def main(client):
         async with opened(cluster, client) as (db, _):
             jobs = db["jobs"]
             for call in (jobs.get("a"), db.get("jobs", "a"), jobs.put("a", {}), jobs.get("a")):
-                went_on = asyncio.Event()
-                asyncio.get_running_loop().call_soon(went_on.set)
-                with pytest.raises(velocity.UnavailableError, match="a majority") as error:
+                loop_ran = asyncio.Event()
+                asyncio.get_running_loop().call_soon(loop_ran.set)
+                with pytest.raises(
+                    velocity.UnavailableError, match="A majority of the voters"
+                ) as error:
                     await call
-                assert error.value.outcome == "not-applied" and went_on.is_set()
+                assert error.value.outcome == "not-applied" and loop_ran.is_set()
         with pytest.raises(velocity.DatabaseClosedError):
             await jobs.put("a", {})
 
@@ -86,8 +91,8 @@ def test_without_a_majority_they_end_in_time(tmp_path):
         run_async(main(client))
 
 
-def test_the_writes_of_one_turn_share_an_entry(tmp_path):
-    """Also when the node's own thread runs meanwhile."""
+def test_writes_of_one_loop_iteration_share_a_log_entry(tmp_path):
+    """Even if the node's own thread runs between them."""
 
     async def write(db):
         jobs, node = AsyncVelocityDB(db, Runner())["jobs"], db._backend.node

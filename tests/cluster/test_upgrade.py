@@ -1,4 +1,4 @@
-"""Nodes are replaced by a release that speaks another version, one after the other, while clients count."""
+"""A rolling upgrade to a release with another protocol version, while clients write."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ NEWER = 1, 2
 
 
 def log_of(nodes, name):
-    """The entries in a node's journal, and whether each is of version 2."""
+    """Return the entries of a node's Raft log, and whether each has version 2."""
     with velocity.open(nodes.directory / name / "data" / "journal", read_only=True) as log:
         entries = [each["data"] for each in log["log"].scan(start="e")]
     return entries, [entry[1:].startswith(MARK) for entry in entries]
@@ -51,9 +51,9 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
             nodes.stop(name)
             if name == "n3":
                 shutil.copytree(tmp_path / name / "data", tmp_path / "before")
-            counting.go_on()
+            counting.wait_for_progress()
             nodes.start(name, speaks=NEWER)
-            counting.go_on()
+            counting.wait_for_progress()
         for name in nodes.processes:
             eventually(lambda name=name: any(log_of(nodes, name)[1]))
             entries, newer = log_of(nodes, name)
@@ -63,13 +63,13 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
                 if entry[:1] == MEMBERS and unpack_members(entry).version == 2
             ]
             assert newer.index(True) > lists[0]
-        old_release_is_refused(nodes, monkeypatch)
+        check_old_release_is_rejected(nodes, monkeypatch)
         nodes.start("n3", speaks=NEWER)
         check(nodes, counting)
 
 
-def old_release_is_refused(nodes, monkeypatch):
-    """This process is one."""
+def check_old_release_is_rejected(nodes, monkeypatch):
+    """This process acts as the old release."""
 
     def start(name, data="data"):
         monkeypatch.chdir(nodes.directory / name)
@@ -77,37 +77,47 @@ def old_release_is_refused(nodes, monkeypatch):
 
     nodes.links.add("n4")
     with pytest.raises(
-        velocity.ConfigError, match="'n4' speaks version 1 .* version 2: upgrade node 'n4'"
+        velocity.ConfigError,
+        match="'n4' supports cluster protocol version 1, .* requires version 2. Upgrade node 'n4'",
     ):
         start("n4")
     nodes.stop("n3")
     with pytest.raises(
-        velocity.ConfigError, match="speak version 2 to each other, and this release version 1"
+        velocity.ConfigError,
+        match="uses protocol version 2, but this release supports only version 1",
     ):
         start("n3")
-    # Who was away when the others went on finds out when it meets them.
-    says = "node 'n3' speaks version 1 of what nodes say to each other, and the cluster of node 'n1' version 2: upgrade"
+    # A node that was down during the upgrade finds out when it connects to the others.
+    message = (
+        "node 'n3' supports cluster protocol version 1, but the cluster of node 'n1' "
+        "requires version 2. Upgrade"
+    )
     with start("n3", nodes.directory / "before") as late, nodes.connect() as db:
-        eventually(lambda: says in late.health().checks["cluster"])
+        eventually(lambda: message in late.health().checks["cluster"])
         eventually(
-            lambda: says in {each.node_id: each.error for each in db.cluster.members()}["n3"]
+            lambda: message in {each.node_id: each.error for each in db.cluster.members()}["n3"]
         )
         assert not late.health().ok and db.health().ok
 
 
-def test_a_call_of_a_newer_release(tmp_path):
-    """Nodes refuse what they do not know, and one that finds it in the log stops: others have done it."""
+def test_method_of_a_newer_release_is_rejected_or_stops_the_node(tmp_path):
+    """A node rejects an unknown method.
+
+    If it finds one in the Raft log it stops, because other nodes have applied it.
+    """
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.nodes["n1"]
         one.create_collection("jobs", consistency="strong").put("a", {})
         with velocity.connect(cluster.addresses["n1"]) as client:
-            with pytest.raises(velocity.QueryError, match="knows no call 'put_better'"):
+            with pytest.raises(
+                velocity.QueryError, match="does not support the method 'put_better'"
+            ):
                 newer = replace(METHODS["put"], wire="put_better")
                 client._backend.send(newer, client["jobs"], ("a", {"n": 1}), {})
             assert client["jobs"].put("a", {}) == 2
         with pytest.raises(
             velocity.DatabaseClosedError,
-            match="a newer release wrote 'put_better' .* upgrade this node",
+            match="'put_better', which only a newer release supports. Upgrade this node",
         ):
             one._backend.node.write(
                 encoded({"method": "put_better", "collection": ["jobs", 1], "args": ["a", {}]}), 60
@@ -116,7 +126,6 @@ def test_a_call_of_a_newer_release(tmp_path):
         with pytest.raises(velocity.UnavailableError) as error:
             one["jobs"].put("b", {})
         assert error.value.outcome == "not-applied"
-        with pytest.raises(
-            velocity.UnavailableError, match="no server answers"
-        ):  # clients go to other nodes
+        # The node closes its port, so that clients fail over to other nodes.
+        with pytest.raises(velocity.UnavailableError, match="cannot connect to a server"):
             eventually(lambda: velocity.connect(cluster.addresses["n1"], timeout=0.1).close())

@@ -11,28 +11,28 @@ from support.waiting import join
 from velocity._core.waiting import TaskWait, Wait, WakeQueue, wake_tasks
 
 
-def test_a_thread_that_gave_up_does_not_end_the_line():
+def test_timed_out_thread_does_not_break_the_wake_chain():
     ended = []
-    line = WakeQueue(lambda: ended.append(True))
+    queue = WakeQueue(lambda: ended.append(True))
     impatient, second, third = calls = [Wait() for _ in range(3)]
-    line.wait(impatient, 0)
-    line.wake(calls)
-    assert len(line) == 1, "the second is awake, and the third waits for it"
-    line.wait(second, 0)
-    assert ended == [True] and not line
+    queue.wait(impatient, 0)
+    queue.wake(calls)
+    assert len(queue) == 1, "the second is awake, and the third waits for it"
+    queue.wait(second, 0)
+    assert ended == [True] and not queue
     assert third.wait(0)
 
 
-def test_half_go_first_when_nobody_is_under_way():
-    line = WakeQueue(lambda: None)
-    assert not line.should_delay(1, in_flight=True), "who is alone waits for nobody"
-    line.wake([Wait() for _ in range(5)])
-    assert line.should_delay(3, in_flight=False)
-    assert not line.should_delay(4, in_flight=False)
-    assert line.should_delay(4, in_flight=True), "those who are awake may call again"
+def test_half_of_the_woken_threads_send_first_if_nothing_is_in_flight():
+    queue = WakeQueue(lambda: None)
+    assert not queue.should_delay(1, in_flight=True), "a single caller is not delayed"
+    queue.wake([Wait() for _ in range(5)])
+    assert queue.should_delay(3, in_flight=False)
+    assert not queue.should_delay(4, in_flight=False)
+    assert queue.should_delay(4, in_flight=True), "woken threads may call again"
 
 
-def test_a_wait_that_ends_twice_is_over_once():
+def test_wait_that_is_ended_twice_returns_once():
     wait = Wait()
     assert not wait.wait(0.001)
     wait.end()
@@ -43,7 +43,7 @@ def test_a_wait_that_ends_twice_is_over_once():
 
 
 def test_a_signal_ends_a_wait_only_if_its_handler_raises():
-    wait, line, handled = Wait(), WakeQueue(lambda: None), threading.Semaphore(0)
+    wait, queue, handled = Wait(), WakeQueue(lambda: None), threading.Semaphore(0)
     main, done = threading.get_ident(), threading.Event()
     acts = [lambda: None, lambda: None, lambda: 1 / 0]
 
@@ -64,7 +64,7 @@ def test_a_signal_ends_a_wait_only_if_its_handler_raises():
     try:
         with pytest.raises(ZeroDivisionError):
             started.end()
-            line.wait(wait, 60)
+            queue.wait(wait, 60)
     finally:
         done.set()
         join(sender)
@@ -73,7 +73,10 @@ def test_a_signal_ends_a_wait_only_if_its_handler_raises():
 
 @pytest.fixture(params=[asyncio.Task, asyncio.tasks._PyTask], ids=["c", "python"])
 def waiting(request):
-    """Begins a task for each coroutine function, which is given its wait. Gives the loop, the waits and the tasks."""
+    """A function that starts a task for each coroutine function, passing it a wait.
+
+    It returns the loop, the waits and the tasks.
+    """
     loop = asyncio.new_event_loop()
 
     def begin(*works):
@@ -95,7 +98,7 @@ async def wait_for(wait):
     await wait
 
 
-def test_each_task_goes_on_as_itself(waiting):
+def test_each_task_resumes_in_its_own_context(waiting):
     own = contextvars.ContextVar("own")
 
     async def work(wait):
@@ -106,22 +109,21 @@ def test_each_task_goes_on_as_itself(waiting):
     loop, waits, tasks = waiting(work, work, work)
     assert not any(task.done() for task in tasks)
     loop.set_exception_handler(lambda *_: loop.stop())
-    threading.Thread(
-        target=wake_tasks, args=(loop, [TaskWait(loop), *waits])
-    ).start()  # nobody awaits the first
+    # No task awaits the first wait.
+    threading.Thread(target=wake_tasks, args=(loop, [TaskWait(loop), *waits])).start()
     assert loop.run_until_complete(asyncio.gather(*tasks)) == list(zip(waits, tasks))
 
 
-def test_a_task_is_cancelled_before_its_wait_ends_or_beside_that(waiting):
+def test_task_is_cancelled_before_or_during_its_wakeup(waiting):
     async def cancel_the_next(wait):
         await wait
         tasks[2].cancel()
 
-    async def tell_why(wait):
+    async def expect_cancellation(wait):
         with pytest.raises(asyncio.CancelledError, match="too late"):
             await wait
 
-    loop, waits, tasks = waiting(tell_why, cancel_the_next, wait_for, wait_for)
+    loop, waits, tasks = waiting(expect_cancellation, cancel_the_next, wait_for, wait_for)
     tasks[0].cancel("too late")
     loop.run_until_complete(tasks[0])
     wake_tasks(loop, waits)

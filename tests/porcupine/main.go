@@ -1,5 +1,5 @@
-// Judges the history that support/cluster/registers.py has recorded: one call a line, as JSON, on the standard
-// input. Exits with 1 when it is not linearizable, and draws it into the file that is named.
+// Checks a history recorded by support/cluster/registers.py, read from standard input as one JSON
+// call per line. If it is not linearizable, writes a visualization to the given file and exits with 1.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Call is what a client did with one document, and what it found there; "" stands for no document.
+// Call is one operation of a client on one document, with its result. "" means no document.
 type Call struct {
 	Client     int
 	Key        string
@@ -22,12 +22,12 @@ type Call struct {
 	Value      string
 	Expected   string
 	Found      string
-	Unknown    bool // whether it took effect; nothing was found then
+	Unknown    bool // the outcome is unknown, so Found is not set
 }
 
-const patience = 5 * time.Minute
+const timeout = 5 * time.Minute
 
-// step says whether a document with this value could have answered so, and what value it has then.
+// step reports whether the call's result is possible for this value, and returns the next value.
 func step(state, input, _ any) (bool, any) {
 	value, call := state.(string), input.(Call)
 	after := value
@@ -37,7 +37,7 @@ func step(state, input, _ any) (bool, any) {
 	return call.Unknown || call.Found == after, after
 }
 
-// byKey gives the calls of each document: a history is linearizable when those of each are.
+// byKey partitions the calls by document. A history is linearizable if each partition is.
 func byKey(history []porcupine.Operation) [][]porcupine.Operation {
 	keys := map[string][]porcupine.Operation{}
 	for _, each := range history {
@@ -73,7 +73,7 @@ func read(from io.Reader) ([]porcupine.Operation, error) {
 func main() {
 	history, err := read(os.Stdin)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "not a history:", err)
+		fmt.Fprintln(os.Stderr, "invalid history:", err)
 		os.Exit(2)
 	}
 	model := porcupine.Model{
@@ -85,12 +85,12 @@ func main() {
 			return fmt.Sprintf("%s %s %s (%s): %s", call.Act, call.Key, call.Value, call.Expected, call.Found)
 		},
 	}
-	result, info := porcupine.CheckOperationsVerbose(model, history, patience)
+	result, info := porcupine.CheckOperationsVerbose(model, history, timeout)
 	switch result {
 	case porcupine.Ok:
 		return
 	case porcupine.Unknown:
-		fmt.Fprintln(os.Stderr, "the history takes too long to judge")
+		fmt.Fprintln(os.Stderr, "the linearizability check timed out")
 		os.Exit(2)
 	}
 	if err := porcupine.VisualizePath(model, info, os.Args[1]); err != nil {

@@ -1,4 +1,4 @@
-"""A database that is served at a unix socket."""
+"""A database that is served on a Unix socket."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ import velocity.aio
 from support.waiting import run_async
 
 
-def test_the_methods_are_coroutines(served):
+def test_methods_are_coroutines(served):
     address, db = served
 
     async def main():
@@ -33,7 +33,7 @@ def test_the_methods_are_coroutines(served):
     assert len(db["users"]) == 52
 
 
-def test_a_watch_waits_without_stopping_the_loop(served):
+def test_watch_waits_without_blocking_the_loop(served):
     address, db = served
     users = db.create_collection("users")
 
@@ -50,7 +50,7 @@ def test_a_watch_waits_without_stopping_the_loop(served):
     run_async(main())
 
 
-def test_nobody_is_there(tmp_path):
+def test_connect_without_a_server_raises(tmp_path):
     async def main():
         await velocity.aio.connect(f"unix:{tmp_path}/none", timeout=0)
 

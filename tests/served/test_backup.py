@@ -1,4 +1,4 @@
-"""A served database is backed up into files of the client."""
+"""A backup of a served database is written to the client's files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from velocity import BackupError
 
 @pytest.fixture
 def users(served):
-    """The collection where it is served, and the database as its client has it."""
+    """The collection in the server's process, and a client's handle of the database."""
     address, db = served
     users = db.create_collection("users", consistency="strong")
     users.put_many((f"u{n}", {"n": n, "x": "y" * 100}) for n in range(20_000))
@@ -25,12 +25,12 @@ def contents(users):
     return [(d.id, d.version, d.modified, d.fields) for d in users.scan()]
 
 
-def test_a_backup_is_written_where_the_client_is(users, tmp_path):
+def test_backup_is_written_by_the_client(users, tmp_path):
     here, remote = users
-    told = []
-    report = remote.backup(tmp_path / "mon", progress=told.append)
+    progress_counts = []
+    report = remote.backup(tmp_path / "mon", progress=progress_counts.append)
     assert (report.full, report.changes) == (True, 20_000)
-    assert told == sorted(told) and told
+    assert progress_counts == sorted(progress_counts) and progress_counts
     remote["users"].update("u7", {"more": 1})
     assert remote.backup(tmp_path / "tue", since=tmp_path / "mon").changes == 1
     velocity.restore([tmp_path / "mon", tmp_path / "tue"], tmp_path / "new")
@@ -42,7 +42,7 @@ def test_a_backup_is_written_where_the_client_is(users, tmp_path):
     assert not (tmp_path / "wed").exists()
 
 
-def test_a_client_that_stops_leaves_nothing_behind(users, tmp_path):
+def test_aborted_backup_leaves_no_file_or_thread(users, tmp_path):
     _, remote = users
 
     def stop(count):

@@ -1,4 +1,4 @@
-"""Commands on a served database, with --connect; and backups of one."""
+"""Commands, including backup, on a served database with --connect."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from velocity.py.cli import main
 
 @pytest.fixture
 def run(served, capsys):
-    """Runs a command on the served database: exit code, output, errors."""
+    """Runs a command on the served database. Returns the exit code, stdout and stderr."""
 
     def run(command, *arguments):
         code = main([command, *map(str, arguments), "--connect", served[0]])
@@ -45,24 +45,25 @@ def test_commands_on_the_database(run):
     code, _, text = run("verify")
     assert (code, text) == (
         2,
-        "velocity verify: works on files: run it where they are, with --data-dir\n",
+        "velocity verify: this operation works on files and does not support --connect. "
+        "Run it on the machine that has them, with --data-dir\n",
     )
 
 
-def test_two_databases_at_once(run, tmp_path):
+def test_connect_and_data_dir_are_mutually_exclusive(run, tmp_path):
     code, _, text = run("status", "-d", tmp_path)
     assert (code, text) == (
         2,
-        "velocity status: --connect and --data-dir name two databases: give one\n",
+        "velocity status: --connect and --data-dir cannot be used together\n",
     )
 
 
-def test_nobody_there(tmp_path, capsys):
+def test_missing_socket_is_reported(tmp_path, capsys):
     assert main(["stats", "--connect", f"unix:{tmp_path}/none"]) == 2
-    assert "there is no such socket" in capsys.readouterr().err
+    assert "socket file not found" in capsys.readouterr().err
 
 
-def test_a_backup_is_written_on_this_side(run, served, tmp_path):
+def test_backup_is_written_by_the_client(run, served, tmp_path):
     address, db = served
     db.create_collection("users").put_many(
         (f"u{n}", {"text": "x" * 999, "n": n}) for n in range(9000)

@@ -12,7 +12,7 @@ from velocity.py.wire.errors import error_data, error_of
 from velocity.py.wire.values import decoded, encoded
 
 
-def test_documents_travel_both_ways(served):
+def test_documents_round_trip(served):
     address, db = served
     with velocity.connect(address) as remote:
         users = remote.create_collection("users")
@@ -29,7 +29,7 @@ class User:
     name: str
 
 
-def test_what_is_built_on_collections(served):
+def test_typed_collections_and_memoize_work_on_a_client(served):
     address, db = served
     with velocity.connect(address) as remote:
         remote.create_collection("users")
@@ -45,7 +45,7 @@ def test_what_is_built_on_collections(served):
         assert [double(2), double(2)] == [4, 4] and double.cache_info()[:2] == (1, 1)
 
 
-def test_errors_are_those_of_the_database(served):
+def test_client_errors_match_embedded_errors(served):
     address, db = served
     db.create_collection("users").put("a", {})
     with velocity.connect(address) as remote:
@@ -65,7 +65,7 @@ def test_errors_are_those_of_the_database(served):
     [each for each in vars(errors).values() if type(each) is type],
     ids=lambda kind: kind.__name__,
 )
-def test_each_error_travels(kind):
+def test_each_error_type_round_trips(kind):
     error = kind("what is wrong")
     there = error_of(decoded(encoded(error_data(error))))
     assert (type(there), str(there), there.args, vars(there)) == (
@@ -76,7 +76,7 @@ def test_each_error_travels(kind):
     )
 
 
-def test_a_watch_ends_with_its_client(served):
+def test_watch_is_closed_with_its_client(served):
     address, db = served
     db.create_collection("users")
     with velocity.connect(address) as remote:
@@ -85,21 +85,21 @@ def test_a_watch_ends_with_its_client(served):
         watch.next(60)
 
 
-def test_nobody_is_there(tmp_path):
+def test_connect_without_a_server_suggests_starting_one(tmp_path):
     with pytest.raises(
-        velocity.UnavailableError, match="no such socket.*velocity serve"
+        velocity.UnavailableError, match="socket file not found.*velocity serve"
     ) as refused:
         velocity.connect(f"unix:{tmp_path}/none.sock", timeout=0)
     assert refused.value.outcome == "not-applied"
 
 
 @pytest.mark.parametrize("address", ["", "localhost", "localhost:http", "::1:80", "unix:", 5])
-def test_what_is_no_address(address):
+def test_invalid_address_is_rejected(address):
     with pytest.raises(velocity.ConfigError, match="address"):
         velocity.connect(address)
 
 
-def test_what_is_nested_too_deep_is_refused_and_never_cut(served):
+def test_too_deeply_nested_value_is_rejected_not_truncated(served):
     address, db = served
     endless = {}
     endless["a"] = [endless, endless]

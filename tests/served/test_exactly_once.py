@@ -37,13 +37,13 @@ def test_graceful_exits_and_pauses_leave_no_outcome_unknown(tmp_path):
 
 
 @pytest.mark.parametrize("mode", ["memory-first", "persistent"])
-def test_owners_that_are_closed_terminated_killed_and_paused(tmp_path, mode):
+def test_writes_apply_once_when_owners_close_exit_crash_or_pause(tmp_path, mode):
     with Run(tmp_path, mode) as run:
         run_processes(run, [SIGUSR1, SIGTERM, SIGKILL, SIGKILL, SIGSTOP], count=12, seed=mode)
     run.audit()
 
 
-def test_gunicorn_that_recycles_its_workers(tmp_path):
+def test_gunicorn_worker_recycling_leaves_no_outcome_unknown(tmp_path):
     pytest.importorskip("gunicorn")
     with Run(tmp_path) as run:
         run_server(run, f"{GUNICORN} --max-requests 4", [SIGSTOP], count=8, seed=1)

@@ -25,7 +25,7 @@ from velocity.py.wire.values import encoded
 
 
 def fork_without_hooks():
-    """As from C. A request for the GIL that another thread leaves behind would block the child."""
+    """Fork as C code does. A pending GIL request of another thread would block the child."""
     interval = sys.getswitchinterval()
     sys.setswitchinterval(DEADLINE)
     time.sleep(0.001)  # releases the GIL to threads that began to wait with the shorter interval
@@ -50,7 +50,7 @@ def in_fork(request):
 
 @pytest.fixture
 def waiting_threads(request):
-    """For tests that fork while other threads of Python wait, and start threads in the child."""
+    """For tests that fork while other Python threads wait, and start threads in the child."""
     if sys.version_info >= (3, 13) and request.node.callspec.params["in_fork"] == "libc":
         pytest.skip(
             "without its hooks, this CPython keeps pointers into the stacks of waiting threads"
@@ -59,7 +59,7 @@ def waiting_threads(request):
 
 @pytest.fixture(params=["owner", "client"])
 def directory(request, tmp_path):
-    """Of which this process is to be the owner, or a client."""
+    """A directory that this process opens either as the owner or as a client."""
     with ExitStack() as stack:
         if request.param == "client":
             stack.enter_context(Owner(tmp_path / "data", share=True))
@@ -133,7 +133,7 @@ def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
         assert users["a"]["n"] == 1 and db._backend.pool._idle == [inherited]
 
 
-def test_asyncio_handles(directory, in_fork, waiting_threads):
+def test_asyncio_handles_work_in_a_fork(directory, in_fork, waiting_threads):
     async def prepare():
         db = await velocity.aio.open(directory, share=True, timeout=DEADLINE)
         users = await db.create_collection("users")
@@ -151,7 +151,9 @@ def test_asyncio_handles(directory, in_fork, waiting_threads):
         run_async(db.close())
 
 
-def test_an_asyncio_watch_that_has_waited_in_the_parent(tmp_path, in_fork, waiting_threads):
+def test_asyncio_watch_that_waited_in_the_parent_works_in_a_fork(
+    tmp_path, in_fork, waiting_threads
+):
     async def prepare():
         db = await velocity.aio.connect(f"unix:{tmp_path}/data/velocity.sock")
         users = await db.create_collection("users")
@@ -193,7 +195,7 @@ def test_a_fork_leaves_the_multiplexed_connection_to_its_parent(tmp_path, in_for
 
 @contextmanager
 def another_thread_in(block):
-    """block: takes a function, and calls it at the point where the thread is to stay."""
+    """Park a thread inside `block`, which takes a function and calls it at the parking point."""
     arrived, leave = threading.Event(), threading.Event()
 
     def stay():
@@ -210,7 +212,7 @@ def another_thread_in(block):
         join(thread)
 
 
-def test_locks_that_another_thread_holds(db, in_fork, waiting_threads):
+def test_fork_resets_locks_held_by_another_thread(db, in_fork, waiting_threads):
     users = db["users"]
 
     def hold(stay):
@@ -228,7 +230,7 @@ def test_locks_that_another_thread_holds(db, in_fork, waiting_threads):
         in_fork(child)
 
 
-def test_watches_and_scans_that_another_thread_is_reading(tmp_path, in_fork):
+def test_fork_can_use_watches_and_scans_locked_by_another_thread(tmp_path, in_fork):
     with Owner(tmp_path / "data", share=True), velocity.open(tmp_path / "data", share=True) as db:
         users = db.create_collection("users")
         with users.watch() as watch:
@@ -247,7 +249,7 @@ def test_watches_and_scans_that_another_thread_is_reading(tmp_path, in_fork):
                 in_fork(lambda: next(scan))
 
 
-def test_a_result_that_another_thread_is_computing(db, in_fork):
+def test_fork_recomputes_a_memoized_result_in_progress(db, in_fork):
     pause = []
 
     @db.memoize(collection="results")
@@ -278,7 +280,7 @@ for n in range(20):
 """
 
 
-def test_a_busy_owner_that_forks_without_the_gil(tmp_path):
+def test_busy_owner_can_fork_without_the_gil(tmp_path):
     """As the master of uWSGI does. A child hangs if a server thread held the GIL at that moment."""
     with (
         Owner(tmp_path, share=True) as owner,

@@ -1,4 +1,4 @@
-"""Under gevent's monkey patching nothing blocks the other greenlets for good."""
+"""Under gevent's monkey patching, no call blocks the other greenlets indefinitely."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ except velocity.ConfigError as error:
 @pytest.mark.parametrize(
     "start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched-first", "imported-first"]
 )
-def test_sharing_following_serving_and_watching(tmp_path, start):
+def test_sharing_read_only_serving_and_watching_under_gevent(tmp_path, start):
     command = [sys.executable, "-c", start + PROGRAM, Path(__file__).with_name("certificates")]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr

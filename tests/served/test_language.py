@@ -9,7 +9,7 @@ from velocity import BatchOperation, QueryError
 from velocity.py.api.methods import METHODS
 
 
-def test_the_language_over_the_wire(served):
+def test_query_language_works_over_the_wire(served):
     address, _ = served
     with velocity.connect(address) as remote:
         users = remote.create_collection("people")
@@ -29,11 +29,11 @@ def test_the_language_over_the_wire(served):
         assert users.aggregate(
             [{"$set": {"n": {"$multiply": ["$n", 2]}}}, {"$project": {"_id": 0, "n": 1}}]
         ) == [{"n": 4}]
-        with pytest.raises(QueryError, match=r"\$nope: unknown expression"):
+        with pytest.raises(QueryError, match=r"unknown expression operator '\$nope'"):
             users.aggregate([{"$set": {"n": {"$nope": 1}}}])
 
 
-def test_a_pipeline_that_writes_is_no_read():
+def test_pipeline_with_an_output_stage_is_not_read_only():
     assert (
         METHODS["aggregate"].only_reads([[{"$limit": 1}]])
         and METHODS["aggregate"].only_reads([[]])

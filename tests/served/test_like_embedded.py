@@ -56,7 +56,7 @@ def read_in_transaction(db):
         return tx.get("c", "a")
 
 
-def test_a_name_leads_to_the_collection_that_has_it_now(owner, db):
+def test_name_resolves_to_the_recreated_collection(owner, db):
     for n, read in enumerate(
         [
             lambda: db["c"]["a"],
@@ -73,11 +73,11 @@ def test_a_name_leads_to_the_collection_that_has_it_now(owner, db):
         with pytest.raises(velocity.NotFoundError, match="was dropped"):
             old.put("a", {})
     owner.do('db.drop_collection("c")')
-    with pytest.raises(velocity.NotFoundError, match="there is no collection"):
+    with pytest.raises(velocity.NotFoundError, match="collection 'c' does not exist"):
         db["c"]
 
 
-def test_the_same_with_asyncio(owner, tmp_path):
+def test_name_resolves_to_the_recreated_collection_with_asyncio(owner, tmp_path):
     async def main():
         async with await velocity.aio.open(tmp_path / "data", share=True) as db:
             assert (await db["c"].get("a"))["n"] == 1
@@ -99,7 +99,7 @@ def test_a_failover_does_not_create_a_database(owner, tmp_path):
     with velocity.open(tmp_path / "data", share=True) as db:
         owner.do("db.close()")
         shutil.rmtree(tmp_path / "data")
-        with pytest.raises(velocity.NotFoundError, match="there is no database"):
+        with pytest.raises(velocity.NotFoundError, match="no database found"):
             db.list_collections()
     assert not (tmp_path / "data").exists()
 
@@ -118,7 +118,7 @@ def test_default_converts_the_values_of_documents_and_no_other_arguments(db):
     assert c.find_one({"_id": "b"}, fields={"wait": 1}.keys()).to_dict() == {"wait": "1:00:00"}
 
 
-def test_the_owner_and_a_client_create_one_index_at_once(tmp_path):
+def test_owner_and_client_create_the_same_index_concurrently(tmp_path):
     with (
         velocity.open(tmp_path, share=True) as own,
         velocity.connect(f"unix:{tmp_path}/velocity.sock") as client,
@@ -135,7 +135,7 @@ def test_the_owner_and_a_client_create_one_index_at_once(tmp_path):
     [TimeoutError("late"), TimeoutError(errno.ETIMEDOUT, "late"), OSError("late"), EOFError()],
     ids=repr,
 )
-def test_an_exception_of_a_signal_handler_ends_the_wait(owner, db, tmp_path, error):
+def test_exception_from_a_signal_handler_interrupts_the_wait(owner, db, tmp_path, error):
     def interrupt(*_):
         raise error.with_traceback(None)
 
@@ -162,7 +162,7 @@ def test_an_exception_of_a_signal_handler_ends_the_wait(owner, db, tmp_path, err
         signal.signal(signal.SIGVTALRM, before)
 
 
-def test_a_forgotten_handle_that_a_serving_thread_collects_releases_the_directory(owner, tmp_path):
+def test_handle_collected_by_a_server_thread_releases_the_directory(owner, tmp_path):
     with Owner(tmp_path / "data", share=True) as heir:
         owner.do("db.close()")
         heir.do("""
@@ -197,7 +197,7 @@ db.put("c", "first", {})
         assert "last" in db["c"]
 
 
-def test_a_write_in_flight_when_its_handle_is_closed_is_unknown(owner, tmp_path):
+def test_write_in_flight_at_close_has_an_unknown_outcome(owner, tmp_path):
     with (
         velocity.open(tmp_path / "data", share=True, timeout=0.5) as db,
         ThreadPoolExecutor(1) as pool,
@@ -210,7 +210,7 @@ def test_a_write_in_flight_when_its_handle_is_closed_is_unknown(owner, tmp_path)
         assert write.exception(DEADLINE).outcome == "unknown"
 
 
-def test_a_system_without_the_socket_flags_of_linux(owner, tmp_path, monkeypatch):
+def test_sharing_works_without_linux_socket_flags(owner, tmp_path, monkeypatch):
     monkeypatch.delattr(socket, "MSG_CMSG_CLOEXEC", raising=False)
     with velocity.open(tmp_path / "data", share=True) as db:
         assert db["c"]["a"]["n"] == 1

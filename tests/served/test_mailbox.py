@@ -1,4 +1,4 @@
-"""Memory that a server shares with its clients: whoever ends, forks or leaves garbage there."""
+"""Mailboxes: memory shared between a server and a client, which may exit, fork or corrupt it."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ def server(db, tmp_path):
 
 
 def mailbox_of(remote):
-    """Of the connection that was used last."""
+    """Return the mailbox of the most recently used connection."""
     return remote._backend.pool._idle[-1].mailbox
 
 
-def test_clients_of_this_machine_have_one(db, server):
+def test_only_unix_socket_clients_get_a_mailbox(db, server):
     for address, has_one in zip(server.addresses, [True, False]):
         with velocity.connect(address) as remote:
             assert remote["users"]["a"]["n"] == 0
             assert (mailbox_of(remote) is not None) == has_one
 
 
-def test_a_connection_gets_one_at_most(db, server):
-    """The second request is answered without a descriptor, as where there is no memory to share."""
+def test_connection_gets_at_most_one_mailbox(db, server):
+    """The reply to a second request has no descriptor, as if shared memory were unavailable."""
     with MailCaller(server.addresses[0], db["users"]) as remote:
         remote.send(9, MAILBOX, b"")
         come, descriptors, _, _ = socket.recv_fds(remote.socket, 64, 1)
@@ -58,7 +58,7 @@ def test_a_connection_gets_one_at_most(db, server):
         assert remote.get("a")["n"] == 0
 
 
-def test_what_does_not_fit_goes_over_the_connection(server):
+def test_large_messages_go_over_the_connection(server):
     with velocity.connect(server.addresses[0]) as remote:
         users = remote["users"]
         for size in (60_000, 70_000, 300_000):
@@ -69,8 +69,8 @@ def test_what_does_not_fit_goes_over_the_connection(server):
         assert mailbox_of(remote) is not None
 
 
-def test_a_fork_has_one_of_its_own(db, server):
-    """Both go on at once, and each gets its own answers."""
+def test_fork_has_its_own_mailbox(db, server):
+    """Parent and child run concurrently, and each gets its own replies."""
     with velocity.connect(server.addresses[0]) as remote:
         users = remote["users"]
 
@@ -92,17 +92,17 @@ def test_a_fork_has_one_of_its_own(db, server):
     [(READ, b""), (APPLY, b"\xff" * 100), (4, b""), (0, b""), (255, b"x" * 1000)],
     ids=["empty", "garbage", "a call", "kind 0", "kind 255"],
 )
-def test_garbage_is_refused(kind, payload, db, server):
+def test_invalid_request_in_the_mailbox_is_rejected(kind, payload, db, server):
     with (
         MailCaller(server.addresses[0], db["users"]) as remote,
         MailCaller(server.addresses[0], db["users"]) as other,
     ):
         assert remote.ask(kind, payload) is WAITING
-        assert b"no request of VelocityDB" in Raw.read_all(remote)
+        assert b"received an invalid request" in Raw.read_all(remote)
         assert other.get("a")["n"] == 0
 
 
-def test_clients_that_go_leave_no_thread(db, server):
+def test_disconnected_clients_leave_no_threads(db, server):
     threads = lambda: len(os.listdir("/proc/self/task"))  # noqa: E731
     before = threads()
     for _ in range(20):
@@ -122,8 +122,8 @@ sys.stdin.read()
 """
 
 
-def test_a_server_that_is_killed_before_it_looks(db, tmp_path):
-    """Nobody has taken the write: it goes to the next server."""
+def test_write_is_resent_if_the_server_is_killed_before_reading_it(db, tmp_path):
+    """No server has taken the write from the mailbox, so it goes to the next server."""
     first = Program(
         [sys.executable, "-c", SERVE, f"unix:{tmp_path}/a"],
         stdin=subprocess.PIPE,
@@ -148,8 +148,8 @@ def test_a_server_that_is_killed_before_it_looks(db, tmp_path):
     assert db["users"]["a"]["n"] == 2
 
 
-def test_closing_while_clients_write(db, tmp_path):
-    """What was acknowledged is there, and what was not taken is told as such."""
+def test_server_close_reports_accurate_outcomes_to_writers(db, tmp_path):
+    """Acknowledged writes are stored, and the others are reported as not applied."""
     written = [0] * 4
     with velocity.serve(db, f"unix:{tmp_path}/s") as server:
 
@@ -169,8 +169,8 @@ def test_closing_while_clients_write(db, tmp_path):
     assert [db["users"][f"u{who}"]["n"] for who in range(4)] == written
 
 
-def test_a_call_that_is_interrupted(db, server):
-    """The answer that was not waited for is nobody else's."""
+def test_reply_to_an_interrupted_call_is_discarded(db, server):
+    """The abandoned reply must not reach a later call."""
 
     class Stop(Exception):
         pass
@@ -196,8 +196,8 @@ def test_a_call_that_is_interrupted(db, server):
         signal.signal(signal.SIGALRM, before)
 
 
-def test_a_mailbox_that_was_not_waited_for(db, server, monkeypatch):
-    """As when a signal comes while a new connection asks for one."""
+def test_interrupted_mailbox_setup_leaves_the_client_usable(db, server, monkeypatch):
+    """As when a signal arrives while a new connection requests its mailbox."""
 
     def put_back(connection, come):
         Channel.put_back(connection, come)

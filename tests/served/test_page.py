@@ -1,4 +1,4 @@
-"""The server of `velocity serve --http`: what it answers, to whom, and the page in a browser."""
+"""The server of `velocity serve --http`: its endpoints, access control and web UI."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ def page(db):
         yield page
 
 
-def ask(page, path, method="GET", **headers):
-    """Status, headers and body of an answer."""
+def http_request(page, path, method="GET", **headers):
+    """Return the status, headers and body of the response."""
     at = urlsplit(page.url)
     connection = http.client.HTTPConnection(at.hostname, at.port, timeout=DEADLINE)
     try:
@@ -57,7 +57,7 @@ def ask(page, path, method="GET", **headers):
 
 
 def data(page, path, **values):
-    status, headers, body = ask(page, f"{path}?{urlencode(values)}")
+    status, headers, body = http_request(page, f"{path}?{urlencode(values)}")
     assert headers["Content-Type"].startswith("application/json")
     return status, json.loads(body)
 
@@ -70,7 +70,7 @@ def test_health_and_counters(page, db):
 
 def test_metrics(page):
     pytest.importorskip("prometheus_client")
-    status, _, body = ask(page, "/metrics")
+    status, _, body = http_request(page, "/metrics")
     assert status == 200 and b"velocity_documents 300.0" in body
 
 
@@ -80,9 +80,10 @@ def test_calls_slow_queries_and_the_cluster(page, db):
     assert data(page, "/calls")[1]["get"]["count"] == before + 1
     assert data(page, "/cluster") == (200, [])
     (slow,) = [each for each in data(page, "/slow-queries")[1] if "<b>bold" in each["query"]]
-    assert (slow["collection"], slow["call"]) == ("users", "find") and "all documents" in slow[
-        "plan"
-    ]
+    assert (slow["collection"], slow["call"]) == (
+        "users",
+        "find",
+    ) and "full collection scan" in slow["plan"]
 
 
 def test_documents(page):
@@ -98,53 +99,60 @@ def test_documents(page):
 
 
 @pytest.mark.parametrize(
-    ("values", "status", "says"),
+    ("values", "status", "message"),
     [
         ({"collection": "none"}, 404, "no collection 'none'"),
-        ({}, 400, "name must have"),
-        ({"collection": "users", "filter": "{n"}, 400, "not JSON"),
+        ({}, 400, "collection name must be"),
+        ({"collection": "users", "filter": "{n"}, 400, "invalid JSON"),
         ({"collection": "users", "filter": '{"$near": 1}'}, 400, "$near"),
-        ({"collection": "users", "limit": "-1"}, 400, "limit: '-1' is no number"),
+        (
+            {"collection": "users", "limit": "-1"},
+            400,
+            "limit must be an integer from 0 to 999999999, got '-1'",
+        ),
         ({"collection": "users", "offset": "9" * 30}, 400, "offset"),
     ],
 )
-def test_what_cannot_be_answered(page, values, status, says):
-    answered, body = data(page, "/documents", **values)
-    assert answered == status and says in body["error"]
+def test_invalid_document_request_returns_an_error(page, values, status, message):
+    actual_status, body = data(page, "/documents", **values)
+    assert actual_status == status and message in body["error"]
 
 
-def test_large_documents_do_not_fill_an_answer():
+def test_large_documents_limit_the_page_size():
     with velocity.open() as db, PageServer(db, address_of("127.0.0.1:0")) as page:
         db.create_collection("big").put_many((str(n), {"text": "x" * 3_000_000}) for n in range(5))
         _, found = data(page, "/documents", collection="big")
         assert len(found["documents"]) == 2 and found["more"]
 
 
-def test_headers_keep_the_page_to_itself(page):
+def test_security_headers_and_allowed_methods(page):
     for path in ("/", "/page.js", "/stats", "/none"):
-        _, headers, _ = ask(page, path)
+        _, headers, _ = http_request(page, path)
         assert "default-src 'none'" in headers["Content-Security-Policy"]
         assert headers["X-Content-Type-Options"] == "nosniff"
         assert headers["Access-Control-Allow-Origin"] is None
-    assert ask(page, "/", method="HEAD")[2] == b""
-    assert ask(page, "/stats", method="POST")[0] == 501
+    assert http_request(page, "/", method="HEAD")[2] == b""
+    assert http_request(page, "/stats", method="POST")[0] == 501
 
 
-def test_other_sites_get_nothing(page):
-    assert ask(page, "/stats", Host="evil.example:80")[0] == 403
-    assert ask(page, "/stats", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="no-cors")[0] == 403
-    assert ask(page, "/", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="navigate")[0] == 200
-    assert ask(page, "/stats", Host="localhost:1")[0] == 200
+def test_cross_site_requests_are_rejected(page):
+    assert http_request(page, "/stats", Host="evil.example:80")[0] == 403
+    assert (
+        http_request(page, "/stats", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="no-cors")[0]
+        == 403
+    )
+    assert http_request(page, "/", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="navigate")[0] == 200
+    assert http_request(page, "/stats", Host="localhost:1")[0] == 200
 
 
-def test_a_token(db):
+def test_token_is_required_for_data(db):
     with PageServer(db, address_of("127.0.0.1:0"), token="gehëim") as page:
-        assert ask(page, "/")[0] == 200
-        status, headers, _ = ask(page, "/stats")
+        assert http_request(page, "/")[0] == 200
+        status, headers, _ = http_request(page, "/stats")
         assert (status, headers["WWW-Authenticate"]) == (401, "Bearer")
-        assert ask(page, "/stats", Authorization="Bearer other")[0] == 401
+        assert http_request(page, "/stats", Authorization="Bearer other")[0] == 401
         shown = "Bearer gehëim".encode().decode("latin-1")
-        assert ask(page, "/stats", Authorization=shown)[0] == 200
+        assert http_request(page, "/stats", Authorization=shown)[0] == 200
 
 
 HEALTH = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -189,7 +197,7 @@ def test_a_new_connection_replaces_an_idle_one(db, secure, sent):
         assert sum(is_answered(client, rest) for client in clients) == CONNECTIONS_MAX - 1
 
 
-def test_silent_and_strange_clients_hold_nobody_up(page):
+def test_idle_and_malformed_clients_do_not_block_others(page):
     at = urlsplit(page.url)
     held = [
         socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
@@ -205,26 +213,26 @@ def test_silent_and_strange_clients_hold_nobody_up(page):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "message"),
     [
-        (["--http", "0.0.0.0:0"], "needs a certificate with its key, and a token"),
-        (["--http", "unix:page"], "browsers reach no unix socket"),
-        (["--http", "8101"], "allowed are HOST:PORT"),
+        (["--http", "0.0.0.0:0"], "requires a TLS certificate, its key and a token"),
+        (["--http", "unix:page"], "must be HOST:PORT, got the Unix socket unix:page"),
+        (["--http", "8101"], "address must be HOST:PORT"),
         (["--http", "127.0.0.1:0", "--http-token", "none"], "No such file"),
-        (["--http", "127.0.0.1:0", "--http-token", os.devnull], "holds no token"),
+        (["--http", "127.0.0.1:0", "--http-token", os.devnull], "the token file is empty"),
         (["--http", "127.0.0.1:0", "--tls-cert", os.devnull, "--tls-key", os.devnull], os.devnull),
     ],
 )
-def test_settings_that_cannot_be(arguments, says, tmp_path, monkeypatch, capsys):
+def test_invalid_http_options_are_rejected(arguments, message, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert main(["serve", "-d", "data", *arguments]) == 2
     out, err = capsys.readouterr()
-    assert out == "" and err.count("\n") == 1 and says in err
+    assert out == "" and err.count("\n") == 1 and message in err
 
 
 @pytest.fixture
 def busy(db):
-    """Somebody writes all the time."""
+    """A thread that writes continuously."""
     rest = threading.Event()
 
     def write():
@@ -239,7 +247,7 @@ def busy(db):
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
-def test_the_page_in_a_browser(page, busy, tmp_path):
+def test_web_ui_in_a_browser(page, busy, tmp_path):
     with Browser(tmp_path) as browser:
         browser.show(1200, 900)
         browser.call("Page.navigate", url=page.url)
@@ -256,7 +264,7 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
         browser.press("Enter")
         browser.until("document.querySelector('#documents strong').textContent === 'u005'")
         assert browser.ask("document.getElementById('plan').textContent").startswith(
-            "Found by the index n_1: "
+            "Index scan on n_1. Documents examined: "
         )
         paper = "getComputedStyle(document.body).backgroundColor"
         light = browser.ask(paper)
@@ -266,5 +274,5 @@ def test_the_page_in_a_browser(page, busy, tmp_path):
             and browser.ask("document.documentElement.scrollWidth") == 360
         )
         seen = browser.ask("document.documentElement.outerHTML")
-    assert "All is well" in seen and "<title>VelocityDB</title>" in seen and "Slow queries" in seen
+    assert ">Healthy<" in seen and "<title>VelocityDB</title>" in seen and "Slow queries" in seen
     assert "&lt;img src=x" in seen and "<img" not in seen and "<b>" not in seen

@@ -39,7 +39,7 @@ def answer(db, payload, session):
 serving.answer = answer
 """
 MERGE = {"$merge": {"into": "c", "whenMatched": [{"$set": {"n": {"$add": ["$n", 1]}}}]}}
-# By a word of its request: a call, and whether the database shows it exactly once.
+# By a word in its request: a call, and a check that it was applied exactly once.
 CALLS = {
     b"$inc": (
         lambda db: db["c"].update("a", {"$inc": {"n": 1}}),
@@ -82,7 +82,7 @@ def test_a_call_is_not_resent_if_the_owner_was_killed_after_it_wrote(owner, db, 
     assert caught.value.outcome == "unknown" and applied_once(db)
 
 
-def test_an_engine_that_is_served_again_has_new_marks(owner, db):
+def test_engine_that_is_served_again_has_new_request_marks(owner, db):
     """As when one thread of the owner closes its handle while another opens one."""
     assert db["c"]["a"]["n"] == 0
     owner.do("""
@@ -116,8 +116,8 @@ def test_a_put_that_the_owner_never_took_is_resent(owner, db):
         assert version.result(DEADLINE) == 3
 
 
-def test_the_stop_notice_follows_the_replies_to_what_was_begun(tmp_path):
-    """Clients, also those that give every request the id 1, resend whatever has no reply by then."""
+def test_stop_notice_follows_the_replies_to_started_requests(tmp_path):
+    """Clients resend every request without a reply by then, even those that always use id 1."""
     with velocity.open() as db:
         c = db.create_collection("c")
         server = velocity.serve(db, f"unix:{tmp_path}/s")
@@ -145,7 +145,10 @@ def test_the_stop_notice_follows_the_replies_to_what_was_begun(tmp_path):
 
 @pytest.fixture
 def connection_that_receives():
-    """Makes a client's connection whose peer has sent these frames. None: the first request's id."""
+    """Makes a client connection whose peer has sent these frames.
+
+    None is the first request's id.
+    """
 
     def make(*frames, **about):
         ours, theirs = map(sockets.enter_context, socket.socketpair())
@@ -208,14 +211,14 @@ def test_change_counts_rise_across_restarts(tmp_path):
     assert counts == sorted(set(counts))
 
 
-def test_the_file_of_marks_has_no_holes(owner, tmp_path):
+def test_request_mark_file_has_no_holes(owner, tmp_path):
     """A store into a hole raises SIGBUS on a full disk."""
     with open(tmp_path / "data" / "SHARED", "rb") as file:
         assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) == os.fstat(file.fileno()).st_size
 
 
 @pytest.mark.parametrize("content", [b"", b"VELSHAR1", None])
-def test_without_its_marks_a_lost_write_is_unknown(owner, tmp_path, content):
+def test_lost_write_has_an_unknown_outcome_without_request_marks(owner, tmp_path, content):
     (tmp_path / "data" / "SHARED").unlink()
     if content is not None:
         (tmp_path / "data" / "SHARED").write_bytes(content)

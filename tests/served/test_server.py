@@ -1,4 +1,4 @@
-"""The server in the core: what it answers, and what it does about clients that do not do as they should."""
+"""The core's server: its replies, and how it handles misbehaving clients."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ VERBS = {
     "get_many": (["a", "z", "a", "b"],),
     "get_many, none": ([],),
     "insert": ("c", {"n": 1, "new": {"deep": [{"$x": 1}, b"\0", 1.5, None]}}),
-    "insert, there": ("a", {}),
-    "insert, of wrong kind": ("c", {"n": {1}}),
+    "insert, existing": ("a", {}),
+    "insert, unsupported type": ("c", {"n": {1}}),
     "put": ("a", {"other": "é" * 300}),
     "put, a document": (velocity.Document("d", {"x": 1}),),
     "replace": ("a", {"only": True}),
@@ -56,13 +56,13 @@ VERBS = {
     "delete": ("a",),
     "delete, absent": ("z",),
     "insert_many": ([("c", {}), ("d", {"n": 4})],),
-    "insert_many, one there": ([("c", {}), ("a", {})],),
-    "insert_many, one wrong": ([("c", {}), 5],),
+    "insert_many, one existing": ([("c", {}), ("a", {})],),
+    "insert_many, one invalid": ([("c", {}), 5],),
     "put_many": ([("c", {}), velocity.Document("a", {"q": 1})],),
     "put_many, none": ([],),
     "delete_many": (["a", "z", "b"],),
     "compare_and_swap": ("a", {"n": 1, "none": None}, {"n": 5}),
-    "compare_and_swap, refused": ("a", {"n": 3}, {"n": 5}),
+    "compare_and_swap, mismatch": ("a", {"n": 3}, {"n": 5}),
     "compare_and_swap, version": ("a", None, {"n": 5}, 1, True),
     "compare_and_swap, absent": ("z", None, {"n": 5}),
     "compare_and_swap, no value": ("z", {"n": 5}),
@@ -72,7 +72,7 @@ VERBS = {
 
 
 def outcome(call):
-    """What a call gives or raises, in a form that can be compared."""
+    """Return the result or the error of a call, in comparable form."""
     try:
         result = call()
     except velocity.VelocityError as error:
@@ -81,7 +81,7 @@ def outcome(call):
 
 
 @pytest.mark.parametrize("case", VERBS)
-def test_results_and_errors_are_those_of_the_database(case, db, remote):
+def test_results_and_errors_match_the_embedded_database(case, db, remote):
     verb, arguments = ("get", (5,)) if VERBS[case] is None else (case.split(",")[0], VERBS[case])
     users, same = db["users"], db.create_collection("same")
     for collection in (users, same):
@@ -94,7 +94,7 @@ def test_results_and_errors_are_those_of_the_database(case, db, remote):
     ]
 
 
-def test_a_document_is_whole(db, remote):
+def test_document_metadata_is_preserved(db, remote):
     remote.put("a", {"n": 1}, ttl=100)
     here, there = db["users"]["a"], remote.get("a")
     assert (there.version, there.created, there.modified, there.expires) == (
@@ -106,17 +106,17 @@ def test_a_document_is_whole(db, remote):
     assert 99 < (there.expires - there.modified).total_seconds() < 101
 
 
-def test_names_that_others_brought_meanwhile(db, remote):
+def test_field_names_added_by_both_sides_stay_consistent(db, remote):
     remote.put("a", {"one": 1})
-    for n in range(40):  # each side brings names in turn, which then have other numbers here
+    for n in range(40):  # both sides add names in turn, so the name numbers differ
         db["users"].put("b", {f"here{n}": n, "one": n})
         remote.put("c", {f"there{n}": n, f"here{n}": n, "one": n})
         assert remote.get("b").to_dict() == {f"here{n}": n, "one": n}
         assert db["users"]["c"].to_dict() == {f"there{n}": n, f"here{n}": n, "one": n}
 
 
-def test_requests_that_follow_one_another(db, server):
-    """None waits for the answer to the one before. Short ones take effect in their order."""
+def test_pipelined_requests(db, server):
+    """No request waits for the previous reply. Short requests take effect in order."""
     with Caller(server.addresses[0], db["users"]) as remote:
         calls = [remote.names.put("a", {"n": n}) for n in range(1000)]
         for n, call in enumerate(calls):
@@ -130,7 +130,7 @@ def test_requests_that_follow_one_another(db, server):
         assert read.answer(answers[2]).to_dict() == {"n": 0}
 
 
-def test_large_documents_and_many(db, remote):
+def test_large_documents_and_large_batches(db, remote):
     large = {"data": os.urandom(8 << 20)}
     assert remote.put_many([("x", large), ("y", large), ("z", large)]) == 3
     assert [each.to_dict() for each in remote.get_many(["x", "y", "z"])] == [large] * 3
@@ -140,8 +140,8 @@ def test_large_documents_and_many(db, remote):
     )
 
 
-def test_documents_on_disk(tmp_path):
-    """Those that have left memory are read by other threads, and written as well."""
+def test_evicted_documents_are_read_and_updated(tmp_path):
+    """Other threads of the server read and write the documents that are not in memory."""
     with velocity.open(tmp_path / "data", storage_mode="persistent", cache_size="64KB") as db:
         users = db.create_collection("users")
         users.put_many([(f"u{n}", {"n": n, "data": "x" * 500}) for n in range(2000)])
@@ -155,10 +155,10 @@ def test_documents_on_disk(tmp_path):
                 ]
 
 
-def test_what_the_engine_refuses(db, remote):
+def test_unique_and_schema_errors_reach_the_client(db, remote):
     db["users"].create_index("email", unique=True, where={"email": {"$exists": True}})
     remote.put("a", {"email": "x"})
-    with pytest.raises(velocity.UniqueError, match="x.* is held by document 'a'"):
+    with pytest.raises(velocity.UniqueError, match="document 'a' already has .*x"):
         remote.put("b", {"email": "x"})
     db.create_collection("strict", {"fields": {"n": {"type": "int", "required": True}}})
     with Caller(remote.address, db["strict"]) as strict:
@@ -169,7 +169,7 @@ def test_what_the_engine_refuses(db, remote):
     assert str(there.value) == str(here.value)
 
 
-def test_a_dropped_collection(db, remote):
+def test_calls_on_a_dropped_collection_raise(db, remote):
     remote.put("a", {})
     db.drop_collection("users")
     db.create_collection("users")
@@ -178,7 +178,7 @@ def test_a_dropped_collection(db, remote):
             call()
 
 
-def test_a_read_only_database_refuses_writes(tmp_path):
+def test_read_only_database_rejects_writes(tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         db.create_collection("users").put("a", {})
         with velocity.open(tmp_path / "data", read_only=True) as reader:
@@ -191,7 +191,10 @@ def test_a_read_only_database_refuses_writes(tmp_path):
 
 @pytest.mark.parametrize("mode", ["memory-first", "hybrid", "persistent"])
 def test_synced_writes(mode, tmp_path):
-    """Many clients at once: each write is there when it is acknowledged, and one sync is for several."""
+    """With concurrent clients, each acknowledged write is stored.
+
+    One sync covers several writes.
+    """
     with velocity.open(tmp_path / "data", storage_mode=mode, sync_writes=True) as db:
         users = db.create_collection("users")
         with velocity.serve(db, f"unix:{tmp_path}/s.sock") as server:
@@ -211,7 +214,7 @@ def test_synced_writes(mode, tmp_path):
         assert len(db["users"]) == 180
 
 
-def test_a_write_that_cannot_be_synced_is_refused(tmp_path):
+def test_write_that_cannot_be_synced_is_rejected(tmp_path):
     db = velocity.open(tmp_path / "data", storage_mode="persistent", sync_writes=True)
     users = db.create_collection("users")
     with velocity.serve(db, f"unix:{tmp_path}/s.sock") as server:
@@ -219,7 +222,7 @@ def test_a_write_that_cannot_be_synced_is_refused(tmp_path):
             remote.put("a", {"n": 1})
             fault_set("sync", 0, errno.EIO)
             try:
-                with pytest.raises(velocity.StorageError, match="the disk failed"):
+                with pytest.raises(velocity.StorageError, match="Check the disk"):
                     remote.put("a", {"n": 2})
             finally:
                 fault_clear()
@@ -228,43 +231,43 @@ def test_a_write_that_cannot_be_synced_is_refused(tmp_path):
         db.close()
 
 
-def test_calls_do_not_wait_for_this_python(db, server):
-    """While this thread keeps the GIL, another process goes on."""
+def test_calls_do_not_wait_for_the_server_gil(db, server):
+    """Another process completes its calls while this thread holds the GIL."""
     db["users"].put("a", {"n": 1})
     finished, busy_until = count_while_busy(server.addresses[0], db["users"])
     assert finished < busy_until
 
 
-# --- clients that do not do as they should --------------------------------------------------------
+# --- misbehaving clients --------------------------------------------------------------------------
 
 GARBAGE = {
     "another protocol": b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
     "a huge length": b"\xff\xff\xff\xff" + bytes(8),
-    "a length below the least": b"\x07" + bytes(11),
+    "a length below the minimum": b"\x07" + bytes(11),
     "unknown flags": b"\x08\0\0\0\1\0\0\0\x01\x80\0\0",
-    "no greeting": b"\x08\0\0\0\1\0\0\0\x04\0\0\0",
+    "no handshake": b"\x08\0\0\0\1\0\0\0\x04\0\0\0",
 }
 
 
 @pytest.mark.parametrize("what", GARBAGE)
-def test_garbage_is_refused_and_logged(what, server, caplog):
+def test_garbage_is_rejected_and_logged(what, server, caplog):
     with caplog.at_level(logging.WARNING, "velocity"), Raw(server.addresses[0]) as raw:
         raw.socket.sendall(GARBAGE[what])
-        assert b"no request of VelocityDB" in raw.read_all()
-        eventually(lambda: "the connection was ended" in caplog.text)
+        assert b"received an invalid request" in raw.read_all()
+        eventually(lambda: "connection closed: " in caplog.text)
     assert "client" in caplog.text
 
 
 @pytest.mark.parametrize("kind", [0, 2, 5, 15, 18, 255])
-def test_unknown_kinds_are_refused(kind, server):
+def test_unknown_frame_kinds_are_rejected(kind, server):
     with Raw(server.addresses[0]) as raw:
         raw.greet()
         raw.send(1, kind, b"")
-        assert b"no request of VelocityDB" in raw.read_all()
+        assert b"received an invalid request" in raw.read_all()
 
 
-def test_hostile_requests_are_refused(db, server):
-    """Every byte of a good request changed in turn: an answer or a refusal, and the database is well."""
+def test_mutated_requests_leave_the_database_healthy(db, server):
+    """Each byte of a valid request is changed in turn. The server either replies or rejects it."""
     with Caller(server.addresses[0], db["users"]) as remote:
         good = remote.names.put("a", {"n": 1, "deep": [{"b": "x"}]})
         for at in range(len(good.payload)):
@@ -283,7 +286,7 @@ def test_hostile_requests_are_refused(db, server):
     assert db.health().ok
 
 
-def test_a_silent_client_is_ended_and_others_are_served(db, tmp_path, caplog):
+def test_silent_client_is_disconnected_and_others_are_served(db, tmp_path, caplog):
     with (
         core_server(db, tmp_path, stall_timeout=0.2) as address,
         Caller(address, db["users"]) as remote,
@@ -294,11 +297,15 @@ def test_a_silent_client_is_ended_and_others_are_served(db, tmp_path, caplog):
                 half.socket.sendall(b"\xff\0\0\0")
                 assert remote.put("a", {}) == 1
                 assert silent.read_all() == half.read_all() == b""
-        eventually(lambda: "said nothing" in caplog.text and "within a message" in caplog.text)
+        eventually(
+            lambda: (
+                "no handshake for" in caplog.text and "an incomplete message stalled" in caplog.text
+            )
+        )
         assert remote.get("a").version == 1
 
 
-def test_a_client_that_does_not_read_is_ended(db, tmp_path):
+def test_client_that_does_not_read_is_disconnected(db, tmp_path):
     db["users"].put("large", {"data": bytes(1 << 20)})
     with (
         core_server(db, tmp_path, stall_timeout=0.2) as address,
@@ -308,13 +315,13 @@ def test_a_client_that_does_not_read_is_ended(db, tmp_path):
             raw.greet()
             call = remote.names.get("large")
             raw.socket.settimeout(5)
-            with pytest.raises(OSError):  # it is read no further, and then ended
+            with pytest.raises(OSError):  # the server stops reading, then disconnects
                 for n in range(1_000_000):
                     raw.send(n, call.kind, call.payload)
         assert remote.get("large").version == 1
 
 
-def test_a_client_that_goes_leaves_nothing_behind(db, server):
+def test_disconnected_clients_are_released(db, server):
     for _ in range(50):
         with Raw(server.addresses[1]) as raw:
             raw.greet()
@@ -323,10 +330,10 @@ def test_a_client_that_goes_leaves_nothing_behind(db, server):
     eventually(lambda: db.stats().extra["clients"] == 0)
 
 
-# --- the beginning and the end --------------------------------------------------------------------
+# --- startup and shutdown -------------------------------------------------------------------------
 
 
-def test_closing_tells_clients(db, server):
+def test_close_sends_the_stop_notice(db, server):
     with Raw(server.addresses[0]) as raw:
         raw.greet()
         db.close()
@@ -335,7 +342,7 @@ def test_closing_tells_clients(db, server):
     server.close()
 
 
-def test_a_socket_is_as_its_directory(db, tmp_path):
+def test_socket_has_the_permissions_of_its_directory(db, tmp_path):
     for mode in (0o700, 0o770, 0o755):
         directory = tmp_path / oct(mode)
         directory.mkdir()
@@ -345,7 +352,7 @@ def test_a_socket_is_as_its_directory(db, tmp_path):
             assert os.listdir(directory) == ["s.sock"]
 
 
-def test_a_long_path(db, tmp_path):
+def test_long_socket_path(db, tmp_path):
     directory = tmp_path / ("d" * 200)
     directory.mkdir()
     with velocity.serve(db, f"unix:{directory}/s.sock") as server:
@@ -353,32 +360,32 @@ def test_a_long_path(db, tmp_path):
             assert remote.put("a", {}) == 1
 
 
-def test_a_socket_that_nobody_serves_is_replaced(db, tmp_path):
+def test_stale_socket_is_replaced(db, tmp_path):
     path = tmp_path / "s.sock"
     with socket.socket(socket.AF_UNIX) as left:
         left.bind(str(path))
     with velocity.serve(db, f"unix:{path}") as server:
         assert server.addresses == [f"unix:{path}"]
-        with pytest.raises(velocity.StorageError, match="another process listens there"):
+        with pytest.raises(velocity.StorageError, match="the address is already in use"):
             velocity.serve(db, f"unix:{path}")
     path.write_text("mine")
-    with pytest.raises(velocity.StorageError, match="a file of that name"):
+    with pytest.raises(velocity.StorageError, match="exists and is not a socket"):
         velocity.serve(db, f"unix:{path}")
     assert path.read_text() == "mine"
 
 
-def test_where_it_may_listen(db):
+def test_serve_rejects_invalid_arguments(db):
     for address in ("0.0.0.0:0", "[::]:0"):
         with pytest.raises(velocity.ConfigError, match="insecure=True"):
             velocity.serve(db, address)
-    with pytest.raises(velocity.ConfigError, match="wants an address"):
+    with pytest.raises(velocity.ConfigError, match="requires at least one address"):
         velocity.serve(db)
-    with pytest.raises(velocity.ConfigError, match="open in this process"):
+    with pytest.raises(velocity.ConfigError, match="embedded database that this process owns"):
         velocity.serve("data", "127.0.0.1:0")
 
 
 def test_a_fork_does_not_keep_connections_open(db, server):
-    """A client knows that its server has gone when the connection ends, whoever was forked from it."""
+    """A client must see the connection close when its server stops, even if the server has forked."""
     with Raw(server.addresses[0]) as raw:
         raw.greet()
         reader, writer = os.pipe()
@@ -397,7 +404,7 @@ def test_a_fork_does_not_keep_connections_open(db, server):
             waitpid(child)
 
 
-def test_a_call_that_takes_long_holds_up_no_other(tmp_path):
+def test_slow_call_does_not_block_other_calls(tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         db.create_collection("jobs").put_many((f"j{n}", {"n": n}) for n in range(100))
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:

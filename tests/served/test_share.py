@@ -1,4 +1,4 @@
-"""share=True: every process reads and writes, whichever of them ends."""
+"""share=True: every process reads and writes, whichever of them exits."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def start(code, *arguments, stderr=None):
 
 
 def end(process):
-    """Kill it, if it is not dead, and forget it."""
+    """Kill the process if it is running, and close its pipes."""
     process.kill()
     process.wait(DEADLINE)
     process.stdin.close()
@@ -69,7 +69,7 @@ def test_the_second_process_reads_and_writes(owner, tmp_path):
 
 
 @pytest.mark.parametrize("ends", ["close", "kill"])
-def test_another_takes_over(owner, tmp_path, ends):
+def test_failover_to_another_process(owner, tmp_path, ends):
     with velocity.open(tmp_path / "data", share=True, timeout=60) as db:
         users = db.create_collection("users")
         watch = users.watch()
@@ -92,7 +92,7 @@ def test_another_takes_over(owner, tmp_path, ends):
         assert len(db["users"]) == 2
 
 
-def test_of_those_that_open_it_at_once_one_is_the_owner(tmp_path):
+def test_concurrent_opens_agree_on_one_owner(tmp_path):
     with Owner(tmp_path / "a") as a, Owner(tmp_path / "b") as b, Owner(tmp_path / "c") as c:
         for round in range(3):
             path = str(tmp_path / f"data{round}")
@@ -106,18 +106,18 @@ def test_of_those_that_open_it_at_once_one_is_the_owner(tmp_path):
                     each.do(f"assert shared.owner == {db.owner}")
 
 
-def test_who_does_not_share_is_told_of_it(tmp_path):
+def test_open_without_share_suggests_it(tmp_path):
     with (
         Owner(tmp_path / "data", share=True) as owner,
         pytest.raises(
-            velocity.DatabaseLockedError, match="open it with share=True there and here"
+            velocity.DatabaseLockedError, match="Use share=True in every process"
         ) as refused,
     ):
         velocity.open(tmp_path / "data")
     assert refused.value.pid == owner.pid
 
 
-def test_who_does_not_share_is_refused(tmp_path):
+def test_shared_and_exclusive_opens_exclude_each_other(tmp_path):
     with velocity.open(tmp_path / "data", share=True) as db:
         assert db.owner == os.getpid()
         alone = start(OPEN_ALONE, tmp_path / "data")
@@ -126,22 +126,25 @@ def test_who_does_not_share_is_refused(tmp_path):
         sharer = start(HOLD.replace("60", "0.1"), tmp_path / "data", stderr=subprocess.PIPE)
         output, errors = sharer.communicate()
         assert (output, sharer.returncode) == ("", 1)
-        assert "share=True there and here" in errors and "That process does not share it" in errors
+        assert (
+            "Use share=True in every process" in errors
+            and "That process did not open it with share=True" in errors
+        )
 
 
-def test_settings_that_cannot_be(tmp_path, owner):
-    with pytest.raises(velocity.ConfigError, match="memory-only"):
+def test_incompatible_settings_are_rejected(tmp_path, owner):
+    with pytest.raises(velocity.ConfigError, match="share=True requires a data directory"):
         velocity.open(share=True)
     with pytest.raises(velocity.ConfigError, match="read_only"):
         velocity.open(tmp_path, share=True, read_only=True)
     with pytest.raises(
-        velocity.ConfigError, match="shared with storage_mode='memory-first', not 'hybrid'"
+        velocity.ConfigError, match="storage_mode must be 'memory-first', .* got 'hybrid'"
     ):
         velocity.open(tmp_path / "data", share=True, storage_mode="hybrid")
 
 
-def test_forks_go_on_with_what_they_inherit(tmp_path):
-    """Of the owner, and of one that is served."""
+def test_forks_use_inherited_handles(tmp_path):
+    """Forks of the owner, and of a client."""
     with velocity.open(tmp_path / "data", share=True) as db:
         users = db.create_collection("users")
         users.put("a", {"n": 1})
@@ -165,7 +168,7 @@ def test_forks_go_on_with_what_they_inherit(tmp_path):
         assert users["cc"]["n"] == 2
 
 
-def test_methods_that_were_bound_before_a_fork(tmp_path):
+def test_methods_bound_before_a_fork_work_in_the_child(tmp_path):
     with velocity.open(tmp_path / "data", share=True) as db:
         users = db.create_collection("users")
         users.put("a", {"n": 1})
@@ -198,7 +201,7 @@ def test_methods_that_were_bound_before_a_fork(tmp_path):
         assert len(users) == 2 and get("a")["n"] == 4
 
 
-def test_handles_of_one_process_are_of_one_database(tmp_path):
+def test_handles_in_one_process_share_one_database(tmp_path):
     first = velocity.open(tmp_path / "data", share=True)
     second = velocity.open(tmp_path / "data", share=True)
     first.create_collection("users").put("a", {})
@@ -211,7 +214,7 @@ def test_handles_of_one_process_are_of_one_database(tmp_path):
 
 
 class Named(velocity.VelocityDB):
-    """A program's own class of databases."""
+    """An application's own subclass."""
 
     def first(self):
         return self.list_collections()[0]
@@ -238,7 +241,7 @@ def test_subclasses_and_asyncio_share_too(tmp_path, owner):
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # its connections
-def test_a_handle_that_is_forgotten_lets_the_directory_go(tmp_path, owner):
+def test_collected_handle_releases_the_directory(tmp_path, owner):
     db = velocity.open(tmp_path / "data", share=True, timeout=60)
     end(owner)
     db.create_collection("users")
@@ -249,7 +252,7 @@ def test_a_handle_that_is_forgotten_lets_the_directory_go(tmp_path, owner):
         assert db.list_collections() == ["users"]
 
 
-def test_a_collection_that_is_kept_alone_goes_on_sharing(tmp_path):
+def test_collection_keeps_sharing_after_its_database_handle_is_dropped(tmp_path):
     users = velocity.open(tmp_path / "data", share=True).create_collection("users")
     gc.collect()
     assert start(HOLD.replace("60", "5"), tmp_path / "data").communicate()[0] == f"{os.getpid()}\n"
@@ -259,8 +262,8 @@ def test_a_collection_that_is_kept_alone_goes_on_sharing(tmp_path):
     assert start(OPEN_ALONE, tmp_path / "data").communicate()[0] == ""
 
 
-def test_a_write_may_yet_happen_where_the_owner_stands_still(owner, tmp_path):
-    """Who repeated it would do it twice."""
+def test_write_to_an_unresponsive_owner_has_an_unknown_outcome(owner, tmp_path):
+    """The write may still be applied, so a retry could apply it twice."""
     with velocity.open(tmp_path / "data", share=True, timeout=0.3) as db:
         users = db.create_collection("users")
         users.put("a", {})

@@ -1,4 +1,4 @@
-"""TLS: both sides show a certificate, and refuse those of strangers."""
+"""Mutual TLS: both sides present a certificate and reject untrusted ones."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def serving(name):
         server.close()
 
 
-def test_those_who_know_each_other():
+def test_trusted_client_and_server_connect():
     with serving("node") as address, velocity.connect(address, tls=certificates("node")) as remote:
         users = remote["users"]
         assert users.get("a").fields == {"n": 1}
@@ -55,9 +55,9 @@ def test_those_who_know_each_other():
         ("elsewhere", certificates("node")),
         ("node", None),
     ],
-    ids=["client of strangers", "server is a stranger", "both", "another host's", "without"],
+    ids=["untrusted client", "untrusted ca", "untrusted server", "wrong host", "no tls"],
 )
-def test_strangers_are_refused_and_others_served(server, tls):
+def test_untrusted_peers_are_rejected_and_others_served(server, tls):
     with serving(server) as address:
         with pytest.raises(UnavailableError, match=address) as refused:
             velocity.connect(address, tls=tls, timeout=0)
@@ -70,13 +70,13 @@ def test_strangers_are_refused_and_others_served(server, tls):
                 assert remote.list_collections() == ["users"]
 
 
-def test_a_name_need_not_be_checked():
+def test_hostname_check_can_be_disabled():
     with serving("elsewhere") as address:
         with velocity.connect(address, tls=certificates("node", check_hostname=False)) as remote:
             assert "users" in remote
 
 
-def test_who_speaks_no_tls_is_dropped():
+def test_plaintext_client_is_disconnected():
     with serving("node") as address:
         host, port = address.split(":")
         with socket.create_connection((host, int(port)), 10) as plain:
@@ -92,37 +92,37 @@ def test_who_speaks_no_tls_is_dropped():
     [
         (
             lambda: TLSConfig("none.pem", FILES / "node.pem", FILES / "node.key"),
-            "ca: none.pem: No such file",
+            "tls.ca: cannot read none.pem: No such file",
         ),
         (
             lambda: TLSConfig(FILES / "ca.pem", "none.pem", FILES / "node.key"),
-            "cert: none.pem: No such file",
+            "tls.cert: cannot read none.pem: No such file",
         ),
         (
             lambda: TLSConfig(FILES / "ca.pem", FILES / "node.pem", FILES / "stranger.key"),
-            "key: .*not the key",
+            "key: .*is not the private key of tls.cert",
         ),
         (lambda: TLSConfig(__file__, FILES / "node.pem", FILES / "node.key"), "ca: .*PEM"),
-        (lambda: TLSConfig(5, "b", "c"), "tls: ca: 5"),
-        (lambda: "node.pem", "wants a TLSConfig"),
+        (lambda: TLSConfig(5, "b", "c"), "tls.ca.* 5"),
+        (lambda: "node.pem", "tls must be a TLSConfig or None, got str"),
     ],
 )
-def test_files_that_cannot_be(tls, message):
+def test_invalid_tls_settings_are_rejected(tls, message):
     with pytest.raises(ConfigError, match=message):
         velocity.connect("127.0.0.1:1", tls=tls(), timeout=0)
 
 
 @pytest.mark.parametrize("text", ["10.0.0.1:1", "[2001:db8::1]:1", "0.0.0.0:1", "db.example:1"])
-def test_beyond_this_machine_there_is_no_plain_text(text):
-    """Asked of the address alone: nothing is sent anywhere."""
-    with pytest.raises(ConfigError, match="beyond this machine.*TLSConfig"):
+def test_non_loopback_address_requires_tls(text):
+    """Only the address is checked. Nothing is sent anywhere."""
+    with pytest.raises(ConfigError, match="is not a loopback address.*TLSConfig"):
         address_of(text).require_tls(None, insecure=False)
     address_of(text).require_tls(None, insecure=True)
     address_of(text).require_tls(certificates("node"), insecure=False)
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1:1", "[::1]:1", "localhost:1", "unix:a/b"])
-def test_within_this_machine_there_is(text):
+def test_local_address_does_not_require_tls(text):
     address_of(text).require_tls(None, insecure=False)
 
 

@@ -1,4 +1,7 @@
-"""Servers that end, clients that die, and what is no request: outcomes are true, and serving goes on."""
+"""Server shutdowns, client crashes and invalid requests.
+
+Outcomes are accurate, and the server keeps serving.
+"""
 
 from __future__ import annotations
 
@@ -52,9 +55,12 @@ def db():
         yield db
 
 
-def test_a_server_that_comes_back(db, tmp_path):
-    """Calls that found an ended connection are made on the next one, writes too: they never arrived. A watch goes on
-    where it was, though the database has no log."""
+def test_client_reconnects_after_a_server_restart(db, tmp_path):
+    """Calls that find the connection closed are retried on a new one.
+
+    That includes writes, which never arrived. A watch resumes at its position, although the
+    database has no log.
+    """
     first = serve(db, tmp_path / "s")
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         users = remote["users"]
@@ -70,7 +76,7 @@ def test_a_server_that_comes_back(db, tmp_path):
 
 @pytest.fixture
 def tcp(db):
-    """A server that is patient, and a client's connection."""
+    """A server with a long stall timeout, and a client's connection to it."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         server = ThreadServer(db, listener, stall_timeout=3600)
         with Raw("{}:{}".format(*listener.getsockname())) as raw:
@@ -78,7 +84,7 @@ def tcp(db):
             yield server, raw
 
 
-def test_a_client_without_pauses_does_not_keep_a_server(tcp):
+def test_busy_client_does_not_block_shutdown(tcp):
     server, raw = tcp
     answers = []
 
@@ -97,7 +103,7 @@ def test_a_client_without_pauses_does_not_keep_a_server(tcp):
         server.close()
 
 
-def test_a_client_that_does_not_read_does_not_keep_a_server(db, tcp, monkeypatch):
+def test_client_that_does_not_read_does_not_block_shutdown(db, tcp, monkeypatch):
     monkeypatch.setattr(threads, "GRACE", 0.1)
     server, raw = tcp
     db["users"].put("large", {"data": bytes(1 << 20)})
@@ -111,7 +117,7 @@ def test_a_client_that_does_not_read_does_not_keep_a_server(db, tcp, monkeypatch
     server.close()
 
 
-def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch):
+def test_slow_call_does_not_block_shutdown(db, tmp_path, monkeypatch):
     monkeypatch.setattr(threads, "GRACE", 0.1)
     begun, ended = threading.Event(), threading.Event()
 
@@ -136,8 +142,8 @@ def test_a_call_that_takes_long_does_not_keep_a_server(db, tmp_path, monkeypatch
         join(asking)
 
 
-def test_what_can_be_read_once_reaches_the_next_server(db, tmp_path):
-    """The first server gets as far as to end the connection, when the arguments have been read."""
+def test_iterator_arguments_are_resent_to_the_next_server(db, tmp_path):
+    """The client finds the connection closed only after it has consumed the iterators."""
     address = f"unix:{tmp_path}/s"
     first = velocity.serve(db, address)
     with velocity.connect(address) as remote:
@@ -154,7 +160,7 @@ def test_what_can_be_read_once_reaches_the_next_server(db, tmp_path):
         first.close()
 
 
-def test_the_next_address_is_taken(db, tmp_path):
+def test_client_fails_over_to_the_next_address(db, tmp_path):
     servers = {name: serve(db, tmp_path / name) for name in "ab"}
     with velocity.connect(
         f"unix:{tmp_path}/none", f"unix:{tmp_path}/a", f"unix:{tmp_path}/b"
@@ -166,12 +172,12 @@ def test_the_next_address_is_taken(db, tmp_path):
         servers["b"].close()
         os.unlink(tmp_path / "b")
         remote._backend.pool.timeout = 0
-        with pytest.raises(UnavailableError, match="no server answers") as gone:
+        with pytest.raises(UnavailableError, match="cannot connect to a server") as gone:
             remote["users"].put("c", {})
         assert gone.value.outcome == "not-applied"
 
 
-def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_path):
+def test_server_that_stops_during_the_handshake_is_skipped(db, tmp_path):
     def refuse(listener):
         with accept(listener) as connected:
             channel = Channel(connected)
@@ -189,7 +195,7 @@ def test_a_server_that_stops_while_a_client_greets_it_is_passed_over(db, tmp_pat
 
 
 class Unreliable:
-    """A server that applies the first write it gets, and ends without an answer."""
+    """A server that applies the first write it gets, and disconnects without a reply."""
 
     def __init__(self, db, path):
         self.listener = Listener(address_of(f"unix:{path}")).socket
@@ -229,22 +235,24 @@ class Unreliable:
         self.listener.close()
 
 
-def test_a_write_without_an_answer_may_have_been_applied(db, tmp_path):
+def test_write_without_a_reply_may_have_been_applied(db, tmp_path):
     server = Unreliable(db, tmp_path / "s")
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         users = remote["users"]
-        with pytest.raises(UnavailableError, match="read before you repeat") as lost:
+        with pytest.raises(
+            UnavailableError, match="check whether the request was applied before you retry"
+        ) as lost:
             users.put("b", {})
         assert lost.value.outcome == "unknown"
         assert "b" in db["users"]
         server.calls = 0
-        assert users.count({"n": 1}) == 1  # what only reads is asked again
+        assert users.count({"n": 1}) == 1  # a read is retried
         assert server.calls == 2
     server.close()
 
 
-def test_a_server_that_stands_still_is_left(db, tmp_path, monkeypatch):
-    """The next one answers what only reads. A write may yet be applied."""
+def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch):
+    """Reads are retried on the next server. A write may still be applied."""
     monkeypatch.setattr(pool, "SILENCE", 3600)  # a shorter timeout does not wait for it
     with contextlib.closing(Links(tmp_path)) as links:
         for name in ("client", "a", "b"):
@@ -284,7 +292,7 @@ def test_a_fork_has_its_own_connection(db, tmp_path):
     server.close()
 
 
-def test_a_client_that_dies_leaves_nothing(db, tmp_path):
+def test_crashed_client_leaves_no_connection_or_transaction(db, tmp_path):
     server = serve(db, tmp_path / "s")
     if (pid := os.fork()) == 0:
         remote = velocity.connect(f"unix:{tmp_path}/s")
@@ -313,7 +321,7 @@ def deep(levels):
 
 
 RANDOM = random.Random(5)
-GREETING = frame(HELLO, hello(bytes(16)))
+HANDSHAKE = frame(HELLO, hello(bytes(16)))
 GARBAGE = {
     "http": b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
     "random": RANDOM.randbytes(5000),
@@ -323,45 +331,47 @@ GARBAGE = {
     "a large hello": frame(HELLO, bytes(5000)),
     "no hello": frame(CALL, encoded({"method": "stats"})),
     "another protocol": frame(HELLO, struct.pack("<8sHH16s", b"VELWIRE1", 7, 9, bytes(16))),
-    "an unknown kind": GREETING + frame(200),
-    "flags": GREETING + frame(CALL, flags=128),
-    "pieces of two": GREETING + frame(CALL, b"x", flags=MORE) + frame(CALL, b"y", request=2),
+    "an unknown kind": HANDSHAKE + frame(200),
+    "flags": HANDSHAKE + frame(CALL, flags=128),
+    "interleaved fragments": HANDSHAKE
+    + frame(CALL, b"x", flags=MORE)
+    + frame(CALL, b"y", request=2),
 }
 
 
 @pytest.mark.parametrize("what", GARBAGE)
-def test_garbage_is_refused_and_serving_goes_on(what, db, tmp_path, caplog):
+def test_garbage_is_rejected_and_the_server_keeps_serving(what, db, tmp_path, caplog):
     server = serve(db, tmp_path / "s")
     with socket.socket(socket.AF_UNIX) as client:
         client.connect(str(tmp_path / "s"))
         with contextlib.suppress(ConnectionError):
             client.sendall(GARBAGE[what])
             wait_until_closed(client)
-    assert "a connection was refused" in caplog.text
+    assert "rejected the connection from" in caplog.text
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         assert len(remote["users"]) == 1
     server.close()
 
 
 ABOUT = encoded({"instance": bytes(16), "calls_only": False, "storage_mode": "hybrid"})
-GREETED = {
+HANDSHAKE_REPLIES = {
     "another protocol": (
         frame(WELCOME, struct.pack("<HH", 9, 0) + ABOUT),
-        "speaks protocol 9, this client 1",
+        "uses wire protocol version 9, but the client requires version 1",
     ),
-    "cut off": (frame(WELCOME, struct.pack("<HH", 1, 0) + ABOUT[:-2]), "no server of VelocityDB"),
-    "nothing of itself": (
+    "cut off": (frame(WELCOME, struct.pack("<HH", 1, 0) + ABOUT[:-2]), "not a VelocityDB server"),
+    "no server info": (
         frame(WELCOME, struct.pack("<HH", 1, 0) + encoded({})),
-        "no server of VelocityDB",
+        "not a VelocityDB server",
     ),
-    "an error that is none": (frame(ERROR, b"\xff"), "no server of VelocityDB"),
-    "http": (b"HTTP/1.1 400 Bad Request\r\n\r\n", "no frame of VelocityDB"),
+    "a malformed error": (frame(ERROR, b"\xff"), "not a VelocityDB server"),
+    "http": (b"HTTP/1.1 400 Bad Request\r\n\r\n", "invalid frame header"),
 }
 
 
-@pytest.mark.parametrize("what", GREETED)
-def test_a_server_that_cannot_be_understood_is_named(what, tmp_path):
-    reply, said = GREETED[what]
+@pytest.mark.parametrize("what", HANDSHAKE_REPLIES)
+def test_invalid_handshake_reply_is_reported(what, tmp_path):
+    reply, message = HANDSHAKE_REPLIES[what]
 
     def greet():
         with contextlib.suppress(OSError):
@@ -376,14 +386,14 @@ def test_a_server_that_cannot_be_understood_is_named(what, tmp_path):
         thread = threading.Thread(target=greet)
         thread.start()
         try:
-            eventually(lambda: said in refusal_of(f"unix:{tmp_path}/s"))
+            eventually(lambda: message in connect_error(f"unix:{tmp_path}/s"))
         finally:
             listener.shutdown(socket.SHUT_RDWR)
             join(thread)
 
 
-def refusal_of(address):
-    """What one try says. On a busy machine that may be that the time was over."""
+def connect_error(address):
+    """Return the error of one connection attempt. On a busy machine it may be a timeout."""
     with pytest.raises(UnavailableError) as refused:
         velocity.connect(address, timeout=0)
     return str(refused.value)
@@ -394,14 +404,12 @@ CALLS = {
     "random": RANDOM.randbytes(300),
     "deep": deep(5000),
     "cut off": encoded({"method": "stats"})[:-3],
-    "a string that is not what it says": encoded({"method": "stats"}).replace(
-        b"stats", b"st\xfcts"
-    ),
+    "invalid UTF-8": encoded({"method": "stats"}).replace(b"stats", b"st\xfcts"),
     "a private method": encoded({"method": "_check_open"}),
     "an attribute": encoded({"method": "__class__"}),
     "no method": encoded({"args": []}),
-    "a collection that is none": encoded({"method": "get", "collection": 5, "args": ["a"]}),
-    "operations that are none": encoded({"method": "_apply", "args": [[[1, 2], 5]]}),
+    "an invalid collection": encoded({"method": "get", "collection": 5, "args": ["a"]}),
+    "invalid operations": encoded({"method": "_apply", "args": [[[1, 2], 5]]}),
     "a class of its own": b"\x01\x00\x06method\x13\x0f\x01\x00\x01\x01\x11\x09\x02"
     + b"\x46record"
     + b"\x40",
@@ -409,7 +417,7 @@ CALLS = {
 
 
 @pytest.mark.parametrize("what", CALLS)
-def test_a_bad_call_gets_an_error_and_the_connection_stays(what, db, tmp_path):
+def test_invalid_call_gets_an_error_and_keeps_the_connection(what, db, tmp_path):
     server = serve(db, tmp_path / "s")
     connection = socket.socket(socket.AF_UNIX)
     connection.settimeout(DEADLINE)
@@ -424,15 +432,15 @@ def test_a_bad_call_gets_an_error_and_the_connection_stays(what, db, tmp_path):
     server.close()
 
 
-def test_a_silent_client_is_left_and_others_are_served(db, tmp_path):
+def test_silent_client_is_disconnected_and_others_are_served(db, tmp_path):
     server = serve(db, tmp_path / "s", stall_timeout=0.2)
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
-        for begun in (b"", GREETING[:5], GREETING + frame(CALL, bytes(100))[:50]):
+        for begun in (b"", HANDSHAKE[:5], HANDSHAKE + frame(CALL, bytes(100))[:50]):
             with socket.socket(socket.AF_UNIX) as client:
                 client.connect(str(tmp_path / "s"))
                 client.sendall(begun)
                 assert len(remote["users"]) == 1
                 wait_until_closed(client)
-        assert len(remote["users"]) == 1  # one that rests between two calls is kept
+        assert len(remote["users"]) == 1  # a client that is idle between calls stays connected
         eventually(lambda: len(server._connections) == 1)
     server.close()

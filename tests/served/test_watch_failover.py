@@ -1,4 +1,4 @@
-"""A watch that is behind keeps its history when the owner of a shared directory changes."""
+"""A lagging watch keeps its history when the owner of a shared directory changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who stands for election."""
+"""Which nodes may campaign in an election."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachin
 from velocity.py.simulation.site import SimulatedConsensus  # noqa: E402
 
 
-def test_a_node_that_is_no_member_yet_never_leads():
-    """Time goes on between any two looks at the clock."""
+def test_non_member_never_becomes_leader():
+    """The clock advances on every read."""
     clock = itertools.count(0, 0.01).__next__
     state = SimulatedStateMachine(Members(), 0, lambda: None, lambda *entry: None)
     node = SimulatedConsensus(

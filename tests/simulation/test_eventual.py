@@ -1,4 +1,4 @@
-"""Eventual collections come to the newest writes under made-up faults, and planted faults are seen."""
+"""Eventual collections converge in the simulation, and injected bugs are detected."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def test_random_schedules(nodes):
         EventualWorld(nodes, seed).run(800)
 
 
-def test_random_schedules_with_little_room(monkeypatch):
+def test_random_schedules_with_small_batches(monkeypatch):
     monkeypatch.setattr(outbox, "BATCH_COUNT", 1)
     monkeypatch.setattr(outbox, "READ_AHEAD", 2)
     for seed in range(3):
         EventualWorld(3, seed).run(800)
 
 
-def notes_dropped_early(monkeypatch):
+def tombstones_dropped_early(monkeypatch):
     def forget(self, members):
         self.watermarks, kept = dict.fromkeys(members, 1 << 62), self.watermarks
         Merger.collect_garbage(self, members)
@@ -50,8 +50,8 @@ def older_write_wins(monkeypatch):
     )
 
 
-@pytest.mark.parametrize("fault", [notes_dropped_early, older_write_wins])
-def test_planted_faults_are_seen(fault, monkeypatch):
+@pytest.mark.parametrize("fault", [tombstones_dropped_early, older_write_wins])
+def test_injected_faults_are_detected(fault, monkeypatch):
     fault(monkeypatch)
     with pytest.raises(InvariantViolation):
         for seed in range(15, 300):
@@ -59,7 +59,7 @@ def test_planted_faults_are_seen(fault, monkeypatch):
 
 
 class Pair:
-    """Two nodes and the log between them, or more."""
+    """Two or more nodes and the log between them."""
 
     def __init__(self, names=("a", "b")):
         self.second, self.index = 1_800_000_000, 1
@@ -83,7 +83,7 @@ class Pair:
 
 @pytest.fixture
 def pair():
-    """Both follow their feeds, so that their next writes go with a promise."""
+    """Both nodes follow their change feeds, so their next writes carry a watermark."""
     made = Pair()
     for node in made.nodes:
         made.send(node, made.nodes)
@@ -91,39 +91,39 @@ def pair():
     set_fixed_time(0)
 
 
-def test_a_promise_outlasts_a_power_cut_and_a_clock_that_goes_back(pair):
+def test_watermark_survives_power_loss_and_a_clock_set_back(pair):
     one, two = pair.nodes
     one.write("x", 1)
     pair.send(one, [one, two])
-    promised = two.merger.watermarks["a"]
+    watermark = two.merger.watermarks["a"]
     pair.second -= 3600
     one.crash(lost=True)
     one.write("x", 2)
-    assert one.local_writes[-1][1] > promised
+    assert one.local_writes[-1][1] > watermark
     pair.send(one, [one, two])
     assert two.values() == {"x": (2, 2)}
 
 
-def test_what_was_written_over_is_not_sent(pair, monkeypatch):
+def test_overwritten_writes_are_not_sent(pair, monkeypatch):
     monkeypatch.setattr(outbox, "BATCH_COUNT", 2)
     one, two = pair.nodes
     for n in range(2000):
         one.write("wxyz"[n % 4], n)
     pair.send(one, [one, two])
     assert two.merger.watermarks["a"] < one.local_writes[0][1], (
-        "nothing is promised while older writes are left"
+        "the watermark must not advance while older writes are unsent"
     )
     pair.send(one, [one, two])
     assert two.values() == one.values()
 
 
-def test_a_snapshot_takes_what_was_deleted_and_leaves_what_was_not_sent(pair):
+def test_snapshot_applies_deletes_and_keeps_unsent_writes(pair):
     one, two = pair.nodes
     for id in ("old", "kept"):
         one.write(id, 1)
     pair.send(one, [one, two])
     two.write("old", None)
-    pair.send(two, [two])  # the first node is away, and nothing waits for it
+    pair.send(two, [two])  # the first node is down, and nothing waits for it
     two.merger.watermarks = dict.fromkeys("ab", 1 << 62)
     two.merger.collect_garbage("ab")
     assert len(two.db.clock_records(NAME)) == 0
@@ -137,7 +137,7 @@ def test_a_snapshot_takes_what_was_deleted_and_leaves_what_was_not_sent(pair):
     assert one.values() == two.values()
 
 
-def test_a_second_snapshot_leaves_what_the_first_one_had_before_the_log():
+def test_second_snapshot_keeps_writes_that_the_first_had_ahead_of_the_log():
     world = Pair(("a", "b", "c"))
     one, two, three = world.nodes
     try:
@@ -150,7 +150,7 @@ def test_a_second_snapshot_leaves_what_the_first_one_had_before_the_log():
         set_fixed_time(0)
 
 
-def test_the_first_writes_of_a_new_collection_need_no_look_at_all_documents(pair, monkeypatch):
+def test_first_writes_of_a_new_collection_need_no_full_scan(pair, monkeypatch):
     one, two = pair.nodes
     for node in pair.nodes:
         node.db.arrange({**LAYOUT, "new": (2, b"")})

@@ -23,7 +23,7 @@ def lag(stage, name="n2"):
     return stage.sites[name].node.lag.seconds()
 
 
-def test_a_node_that_has_everything(stage):
+def test_up_to_date_node_has_little_lag(stage):
     assert lag(stage, "n1") == 0
     for number in range(1, 51):
         stage.sites["n1"].node.propose(REQUEST.pack(1, number, 0, 1))
@@ -31,7 +31,7 @@ def test_a_node_that_has_everything(stage):
         assert 0 <= lag(stage) < 0.2
 
 
-def test_a_node_that_is_cut_off_and_comes_back(stage):
+def test_lag_grows_during_a_partition_and_recovers(stage):
     stage.severed = {("n1", "n2"), ("n3", "n2")}
     stage.go(5)
     assert 5 <= lag(stage) < 5.2
@@ -40,8 +40,8 @@ def test_a_node_that_is_cut_off_and_comes_back(stage):
     assert lag(stage) < 0.2
 
 
-def test_messages_that_wait_tell_of_the_past(stage):
-    """As where a node reads them more slowly than they come."""
+def test_delayed_messages_do_not_hide_the_lag(stage):
+    """As when a node reads messages more slowly than they arrive."""
     stage.held = {("n1", "n2")}
     stage.go(5)
     stage.held, waiting = set(), stage.in_flight

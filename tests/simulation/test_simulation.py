@@ -1,4 +1,4 @@
-"""The consensus keeps its promises under made-up faults, and the checks see it when one is broken."""
+"""Consensus keeps its invariants under fault injection, and the checks detect violations."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 from support.cluster.injected_faults import world_with  # noqa: E402
-from support.cluster.scenarios import SCENES, play  # noqa: E402
+from support.cluster.scenarios import SCENARIOS, play  # noqa: E402
 from velocity import CorruptionError  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
@@ -28,13 +28,14 @@ def test_a_seed_replays_its_run():
     assert one.count == two.count and one.chosen == two.chosen and one.now == two.now
 
 
-@pytest.mark.parametrize("name", SCENES)
-def test_rare_faults_are_caught_by_their_scenes(name):
-    assert play(name, planted=False) is None
-    assert play(name, planted=True)
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_rare_faults_are_caught_by_their_scenarios(name):
+    assert play(name, injected=False) is None
+    assert play(name, injected=True)
 
 
-# Each with a seed that catches it. A change of the consensus changes the schedules: then later ones are tried.
+# Each fault with a seed that catches it. If a change to the consensus code changes the schedules,
+# the test tries the following seeds.
 OFTEN = {
     "ack_before_disk": 1,
     "leader_counts_before_disk": 60,
@@ -58,10 +59,10 @@ def test_common_faults_are_caught_by_random_schedules(name):
             world_with(name)(3, seed).run(1500)
 
 
-def test_the_command(capsys):
+def test_simulate_command(capsys):
     assert main(["simulate", "--seed", "5", "--schedules", "2", "--steps", "800"]) == 0
     out = capsys.readouterr().out
-    assert out.startswith("2 schedules of 3 nodes: ") and out.endswith("every promise was kept\n")
+    assert out.startswith("2 schedules of 3 nodes: ") and out.endswith("no invariant violations\n")
     assert main(["simulate", "--eventual", "--steps", "500"]) == 0
     assert " local writes, " in capsys.readouterr().out
     assert main(["simulate", "--nodes", "0"]) == 2

@@ -1,4 +1,4 @@
-"""The soak in small, by number of rounds, and proof that it would notice."""
+"""A short soak test with a fixed number of rounds, and tests that its checks detect faults."""
 
 from __future__ import annotations
 
@@ -32,12 +32,13 @@ def test_a_short_soak(mode, tmp_path, small_segments):
     assert (done.rounds, done.forks) == (ROUNDS, 6)
     assert (done.copies, done.reopenings) == ((3, 3) if durable else (0, 0))
     assert (done.compactions > 0) == durable
-    # Not the memory of the process: sanitizers keep what was freed. Nor pauses: they are the machine's, too.
+    # Process memory is not checked, because sanitizers keep freed memory. Nor are pauses, which
+    # also depend on the machine.
     assert faults_in_sizes(done.samples, ("memory_usage",)) == []
 
 
 @pytest.mark.parametrize("wrong", ["lost", "changed", "invented"])
-def test_a_wrong_document_is_noticed(wrong, tmp_path):
+def test_wrong_document_is_detected(wrong, tmp_path):
     with (
         pytest.raises(AssertionError, match="w0-7|w9-9"),
         Soak(Load("persistent", **SMALL), tmp_path) as soak,
@@ -47,13 +48,13 @@ def test_a_wrong_document_is_noticed(wrong, tmp_path):
         if wrong == "lost":
             users.delete("w0-7")
         elif wrong == "changed":
-            users.replace("w0-7", users["w0-7"].fields)  # the version alone
+            users.replace("w0-7", users["w0-7"].fields)  # changes only the version
         else:
             users.put("w9-9", {})
         soak.check(soak.database)
 
 
-def test_a_lost_session_is_noticed(tmp_path):
+def test_lost_session_is_detected(tmp_path):
     with pytest.raises(AssertionError), Soak(Load("memory-only", **SMALL), tmp_path) as soak:
         soak.round()
         sessions = soak.database[SESSIONS]
@@ -72,12 +73,12 @@ def test_growth_is_a_fault():
     assert faults_in_sizes(growing, ("private",)) == []
 
 
-def test_growth_of_the_warm_up_is_none():
+def test_growth_during_warm_up_is_not_a_fault():
     samples = [sample(memory_usage=min(n, 9) * MIB) for n in range(30)]
     assert faults_in_sizes(samples, ("memory_usage",)) == []
 
 
-def test_rounds_that_take_longer_and_longer_are_a_fault():
+def test_growing_round_time_is_a_fault():
     assert len(faults_in_work([sample(cpu=1 + n / 3) for n in range(30)])) == 1
     assert faults_in_work([sample(cpu=1 + n % 3) for n in range(30)]) == []
 
@@ -90,14 +91,16 @@ def test_big_files_are_a_fault():
     ("wall", "cpu", "no_processor", "witness", "stolen", "engine"),
     [
         (0.080, 0.000, 0.0, 0.0, 0.0, 0.080),  # a lock or the disk
-        (0.080, 0.070, 0.0, 0.080, 0.0, 0.070),  # work, for which it kept the GIL
-        (0.080, 0.001, 0.075, 0.0, 0.0, 0.005),  # no processor
-        (0.080, 0.001, 0.0, 0.075, 0.0, 0.005),  # no GIL
-        (0.080, 0.075, 0.0, 0.0, 0.070, 0.010),  # the machine's host had its processor
-        (0.080, 0.075, 0.0, 0.0, 0.150, 0.0),  # both of them
+        (0.080, 0.070, 0.0, 0.080, 0.0, 0.070),  # work while holding the GIL
+        (0.080, 0.001, 0.075, 0.0, 0.0, 0.005),  # waiting for a CPU
+        (0.080, 0.001, 0.0, 0.075, 0.0, 0.005),  # waiting for the GIL
+        (0.080, 0.075, 0.0, 0.0, 0.070, 0.010),  # CPU time stolen by the host
+        (0.080, 0.075, 0.0, 0.0, 0.150, 0.0),  # stolen from two CPUs
     ],
 )
-def test_whose_pause_it_is(wall, cpu, no_processor, witness, stolen, engine):
+def test_pause_is_attributed_to_the_engine_or_the_machine(
+    wall, cpu, no_processor, witness, stolen, engine
+):
     pause = Pause("put", wall, cpu, no_processor, witness, stolen)
     assert pause.engine == pytest.approx(engine)
     assert len(faults_in_pauses({"put": pause})) == (engine > PAUSE_MAX)
@@ -109,13 +112,13 @@ def test_lateness_within_a_call():
     assert overlap([(0, 1), (6, 9)], 3, 5) == 0
 
 
-def test_a_witness_that_was_late_says_so():
+def test_witness_reports_its_lateness():
     witness = Witness()
     witness.begin(10.0)
     witness.end(10.5)
     witness.begin(11.0)
     assert witness.late_within(9, 11) == pytest.approx(0.5 - TICK)
-    assert witness.late_within(9, 12) == pytest.approx(1.5 - 2 * TICK)  # it still is
+    assert witness.late_within(9, 12) == pytest.approx(1.5 - 2 * TICK)  # it is still late
 
 
 def test_waits_of_all_threads_but_the_witness():
@@ -126,5 +129,5 @@ def test_waits_of_all_threads_but_the_witness():
     assert threading.get_native_id() in waits() or not waits()
 
 
-def test_what_the_host_took_only_grows():
+def test_stolen_time_is_monotonic():
     assert 0 <= stolen() <= stolen()

@@ -13,7 +13,7 @@
 
 #define MANY 64
 #define LOOKERS 2      /* threads that look names up */
-#define COUNTED 40000  /* counters stay below it, so that nothing else is done to them */
+#define COUNTED 40000  /* counters stay below this value, so that queries never select them */
 
 /* --- what is shared ---------------------------------------------------------------------------- */
 
@@ -51,18 +51,18 @@ void queries_close(scene *s) { filter_close(&s->filter); }
 
 /* --- names ------------------------------------------------------------------------------------- */
 
-/* Names that come while threads look them up through paths and filters that they share. */
+/* Field names that are added while threads look them up through shared paths and filters. */
 typedef struct {
     vel_names *names;
     vel_path paths[NAMES];
     vel_filter filters[NAMES];
-    uint32_t come;        /* atomic: of the names, how many have come */
-    uint32_t looking;     /* atomic: threads that look for the next of them */
+    uint32_t come;        /* atomic: the number of names added so far */
+    uint32_t looking;     /* atomic: threads that are looking up the next name */
 } naming;
 
 static size_t name_make(char *name, uint32_t i) { return (size_t)sprintf(name, "name%u", i); }
 
-/* A name that has come is found, whoever else looks, before or meanwhile. */
+/* A name that has been added is found, regardless of earlier or concurrent lookups. */
 static void look_up(naming *n, uint32_t i, bool come) {
     uint8_t body[16], *p = body;
     *p++ = 1;
@@ -130,7 +130,7 @@ static vel_status index_built(worker *w) {
     return index_drop(w->scene->engine, w->scene->users, name, &where);
 }
 
-/* Keys come in order. */
+/* Keys are returned in order. */
 static vel_status index_walked(worker *w) {
     vel_index *ix;
     vel_status status = index_find(w->scene->engine, w->scene->users, "by n", &ix);
@@ -280,7 +280,7 @@ static vel_status chosen(worker *w) {
     return status;
 }
 
-/* --- walks over all --------------------------------------------------------------------------- */
+/* --- full scans ------------------------------------------------------------------------------- */
 
 static vel_status scanned(worker *w) {
     vel_error error;
@@ -369,7 +369,7 @@ vel_status query_any(worker *w) {
 typedef struct {
     uint64_t seq;
     uint32_t position;
-    uint64_t versions[10];  /* of the counters, which nobody deletes; 0: not met yet */
+    uint64_t versions[10];  /* of the counters, which nobody deletes; 0: not seen yet */
 } watched;
 
 static void change_seen(watched *at, const change_item *item, const uint8_t *record) {

@@ -1,5 +1,8 @@
-"""Columns beside writers. Laws: a row is one document as it was at one moment, so fields that are always written
-equal are equal in it; a document that is there all the time has one row; none has two."""
+"""Column reads with concurrent writers.
+
+Invariants: a row is an atomic read of one document, so fields that are always written with equal
+values are equal in it. A document that exists throughout has one row. No document has two.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ def fields(number, size):
     )
 
 
-def test_rows_are_documents(store):
+def test_each_row_is_an_atomic_read_of_one_document(store):
     users = store.open(cache_size=1).create_collection("users")
     users.put_many((f"fixed{n}", fields(n, 9)) for n in range(FIXED))
     left = threading.Semaphore(0)

@@ -1,6 +1,6 @@
-"""Threads that compare and swap, and threads in transactions.
+"""Concurrent compare-and-swap and transactions.
 
-Laws: counters add up; each state is left by one winner; money moved in transactions is neither made nor lost.
+Invariants: counters add up; each state transition has one winner; transfers preserve the total.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def test_counters_add_up(by, db):
     assert sum(users[f"c{n}"].version - 1 for n in range(3)) == 200 * THREADS
 
 
-def test_one_winner_of_each_job(db):
+def test_each_job_has_one_winner(db):
     jobs = db.create_collection("jobs")
     jobs.put_many((f"j{n:04}", {"state": "waiting"}) for n in range(400))
 
@@ -60,7 +60,7 @@ def test_one_winner_of_each_job(db):
         assert all(doc["by"] == thread and doc.version == 2 for doc in jobs.get_many(ids))
 
 
-def test_one_winner_of_each_insert(db):
+def test_each_insert_has_one_winner(db):
     users = db.create_collection("users")
 
     def insert(thread):
@@ -149,7 +149,7 @@ def test_write_skew_never_happens(db):
         assert flags["a"]["on"] or flags["b"]["on"]
 
 
-def test_popitem_gives_each_document_once(db):
+def test_popitem_returns_each_document_once(db):
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(300))
 

@@ -1,7 +1,8 @@
-"""Threads that do everything at once.
+"""Threads that use every kind of operation concurrently.
 
-Laws: a document is never half a write (its fields agree with each other and with its version); a thread reads its own
-writes; what a batch writes appears together; a closed database is an exception, never a crash.
+Invariants: a document is never partly written (its fields agree with each other and with its
+version); a thread reads its own writes; a batch is atomic; using a closed database raises and never
+crashes.
 """
 
 from __future__ import annotations
@@ -20,17 +21,17 @@ from velocity import BatchOperation, DatabaseClosedError, DuplicateKeyError, Not
 THREADS = 4
 
 
-def whole(n):
-    """Fields that agree with each other: any mixture of two of them is noticed."""
+def consistent_fields(n):
+    """Return fields that agree with each other, so that any mix of two writes is detected."""
     return {"n": n, "copy": n, "text": f"{n} " * (n % 200), "list": [n] * (n % 7)}
 
 
 def check(doc):
     n = doc["n"]
-    assert doc.fields == whole(n)
+    assert doc.fields == consistent_fields(n)
 
 
-def test_everything_at_once(db):
+def test_mixed_concurrent_operations(db):
     users = db.create_collection("users")
     done = threading.Event()
 
@@ -41,21 +42,26 @@ def test_everything_at_once(db):
                 id, n = f"u{chance.randrange(60)}", chance.randrange(100_000)
                 chosen = chance.randrange(6)
                 if chosen < 2:
-                    users.put(id, whole(n))
+                    users.put(id, consistent_fields(n))
                 elif chosen == 2:
                     users.delete(id)
                 elif chosen == 3:
-                    users.put_many((f"u{chance.randrange(60)}", whole(n + k)) for k in range(40))
+                    users.put_many(
+                        (f"u{chance.randrange(60)}", consistent_fields(n + k)) for k in range(40)
+                    )
                 elif chosen == 4:
                     users.delete_many(f"u{chance.randrange(60)}" for _ in range(5))
                 else:
                     doc = users.get(id)
                     if doc is not None:
                         users.compare_and_swap(
-                            id, expected_version=doc.version, value=whole(n), replace=True
+                            id,
+                            expected_version=doc.version,
+                            value=consistent_fields(n),
+                            replace=True,
                         )
                 mine = f"mine{thread}"
-                users.put(mine, whole(turn))
+                users.put(mine, consistent_fields(turn))
                 assert users[mine]["n"] == turn
         finally:
             done.set()
@@ -87,7 +93,7 @@ def test_everything_at_once(db):
     assert len(contents(users)) == len(users)
 
 
-def test_batches_appear_together(db):
+def test_batches_are_atomic(db):
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"turn": 0}) for n in range(20))
     done = threading.Event()
@@ -111,7 +117,7 @@ def test_batches_appear_together(db):
 
 
 def test_inserts_and_deletes_of_the_same_ids(db):
-    """A ledger per thread: inserts won less deletes won is 1 or 0, and says whether the document is there."""
+    """Over all threads, successful inserts minus deletes is 1 if the document exists, else 0."""
     users = db.create_collection("users")
 
     def work(thread):
@@ -121,7 +127,7 @@ def test_inserts_and_deletes_of_the_same_ids(db):
             n = chance.randrange(10)
             if chance.random() < 0.5:
                 try:
-                    assert users.insert(f"u{n}", whole(thread)) == 1
+                    assert users.insert(f"u{n}", consistent_fields(thread)) == 1
                     ledger[n] += 1
                 except DuplicateKeyError:
                     pass
@@ -134,9 +140,9 @@ def test_inserts_and_deletes_of_the_same_ids(db):
 
 
 def test_growth_under_readers(db):
-    """The table grows while threads look up what is already there."""
+    """The hash table grows while threads look up existing documents."""
     users = db.create_collection("users")
-    users.put_many((f"old{n}", whole(n)) for n in range(500))
+    users.put_many((f"old{n}", consistent_fields(n)) for n in range(500))
     done = threading.Event()
 
     def write(_):
@@ -159,12 +165,12 @@ def test_growth_under_readers(db):
 
 def test_documents_keep_their_fields_while_replaced(db):
     users = db.create_collection("users")
-    users.put("a", whole(1))
+    users.put("a", consistent_fields(1))
     done = threading.Event()
 
     def write(_):
         for n in range(3000):
-            users.put("a", whole(n))
+            users.put("a", consistent_fields(n))
         done.set()
 
     def read(_):
@@ -179,7 +185,7 @@ def test_documents_keep_their_fields_while_replaced(db):
     run_threads(lambda thread: write(thread) if thread == 0 else read(thread), 3)
 
 
-def test_two_databases_at_once(store, tmp_path):
+def test_two_databases_used_concurrently(store, tmp_path):
     one = store.open()
     with velocity.open(tmp_path / "second", storage_mode="persistent", cache_size=1) as two:
         for number, db in enumerate((one, two)):
@@ -189,7 +195,7 @@ def test_two_databases_at_once(store, tmp_path):
             db = (one, two)[thread % 2]
             users = db["users"]
             for n in range(300):
-                users.put(f"t{thread}-{n % 40}", whole(n))
+                users.put(f"t{thread}-{n % 40}", consistent_fields(n))
                 check(users[f"t{thread}-{n % 40}"])
                 assert users["a"]["db"] == thread % 2
                 if n % 100 == 0:
@@ -199,7 +205,7 @@ def test_two_databases_at_once(store, tmp_path):
         assert len(one["users"]) == len(two["users"]) == 81
 
 
-def test_collections_come_and_go(db):
+def test_collections_created_and_dropped_concurrently(db):
     kept = db.create_collection("kept")
 
     def work(thread):
@@ -225,24 +231,26 @@ def test_collections_come_and_go(db):
 
 @pytest.mark.parametrize("turn", range(3))
 def test_close_under_use(turn, store):
-    """Every thread that is inside when the database closes gets DatabaseClosedError, and nothing worse."""
+    """Every thread that uses the database while it closes gets DatabaseClosedError."""
     db = store.open()
     users = db.create_collection("users")
-    users.put_many((f"u{n}", whole(n)) for n in range(300))
+    users.put_many((f"u{n}", consistent_fields(n)) for n in range(300))
     started = threading.Barrier(5)
 
     def use(thread):
         chance = random.Random(thread * 10 + turn)
         calls = [
-            lambda: users.put(f"u{chance.randrange(300)}", whole(5)),
+            lambda: users.put(f"u{chance.randrange(300)}", consistent_fields(5)),
             lambda: users.get_many([f"u{n}" for n in range(300)]),
             lambda: [check(doc) for doc in users.scan()],
-            lambda: users.compare_and_swap("u1", {}, whole(7), replace=True),
-            lambda: users.put_many([(f"u{n}", whole(n)) for n in range(50)]),
+            lambda: users.compare_and_swap("u1", {}, consistent_fields(7), replace=True),
+            lambda: users.put_many([(f"u{n}", consistent_fields(n)) for n in range(50)]),
             lambda: db.flush(),
             lambda: db.compact(),
             lambda: list(users),
-            lambda: db.batch([BatchOperation("put", "users", id="u2", fields=whole(3))]),
+            lambda: db.batch(
+                [BatchOperation("put", "users", id="u2", fields=consistent_fields(3))]
+            ),
             lambda: users.count({"n": 7}),
         ]
         calls[thread]()
@@ -269,6 +277,6 @@ def test_close_under_use(turn, store):
 def test_two_threads_close(store):
     for _ in range(10):
         db = store.open()
-        db.create_collection("users", if_not_exists=True).put("a", whole(3))
+        db.create_collection("users", if_not_exists=True).put("a", consistent_fields(3))
         run_threads(lambda _, db=db: db.close(), 3)
         assert db.closed

@@ -1,4 +1,4 @@
-"""Who comes back from a wait gets the interpreter from threads that are in calls of the database."""
+"""A thread that returns from a wait gets the GIL from threads that are in database calls."""
 
 import sys
 import threading
@@ -21,8 +21,8 @@ CALLS = {
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_writer_that_waits_for_the_disk_comes_back_beside_a_loop(call, tmp_path):
-    """Python alone takes the interpreter from the loop only when the interval is over."""
+def test_synced_writer_regains_the_gil_from_a_busy_loop(call, tmp_path):
+    """On its own, Python takes the GIL from the loop only after the switch interval."""
     begin, made, done = threading.Event(), 0, False
 
     def loop():

@@ -1,8 +1,7 @@
-"""Indexes under threads.
+"""Indexes under concurrent use.
 
-Laws: of many that write one unique value, one holds it; an index that is built while others write
-holds what the documents say when they have ended; readers of an index see every entry that nobody
-changes, once, in order.
+Invariants: only one writer of a unique value succeeds; an index built during writes matches the
+documents afterwards; readers of an index see every unchanged entry once, in order.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ def agree(jobs):
         assert held(jobs, info.name) == expected(documents, info.fields)
 
 
-def test_one_holder_of_each_unique_value(db):
+def test_unique_value_belongs_to_one_document(db):
     users = db.create_collection("users")
     users.create_index("email", unique=True)
 
@@ -58,7 +57,7 @@ def test_one_holder_of_each_unique_value(db):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("unique", [False, True])
-def test_built_while_others_write(db, unique):
+def test_index_built_during_writes_matches_the_documents(db, unique):
     jobs = db.create_collection("jobs")
     jobs.put_many((f"j{n}", {"n": n, "tags": [n % 3, n % 5]}) for n in range(20_000))
     ended = threading.Event()
@@ -92,27 +91,27 @@ def test_built_while_others_write(db, unique):
     agree(jobs)
 
 
-def test_building_fails_over_what_others_write_and_leaves_nothing(db):
+def test_failed_index_build_during_writes_leaves_no_index(db):
     jobs = db.create_collection("jobs")
     jobs.put_many((f"j{n}", {"n": n % 19_000}) for n in range(20_000))
 
     def work(thread):
         if thread % 2 == 0:
-            with pytest.raises((UniqueError, SchemaError)):  # several build it: one is let to
+            with pytest.raises((UniqueError, SchemaError)):  # only one thread builds it at a time
                 jobs.create_index("n", unique=True)
         else:
             for n in range(300):
                 try:
                     jobs.put(f"j{thread}-{n}", {"n": thread * 10**6 + n})
                 except UniqueError:
-                    pytest.fail("a value of its own was refused")
+                    pytest.fail("a unique value was rejected")
 
     run_threads(work, 4)
     assert jobs.indexes == []
     assert len(jobs) == 20_600
 
 
-def test_readers_see_what_is_not_changed(db):
+def test_readers_see_every_unchanged_entry(db):
     jobs = db.create_collection("jobs")
     jobs.put_many((f"still{n:05}", {"state": "still", "n": n}) for n in range(2_000))
     jobs.create_index(["state", "n"])

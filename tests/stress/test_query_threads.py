@@ -1,4 +1,4 @@
-"""Queries and claims beside other threads."""
+"""Queries and claims with concurrent threads."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ THREADS = 64
 WAITING = {"state": "waiting"}
 POOLS = [None, "mine", "all"]
 OF_POOLS = {"state": "waiting", "pool": {"$in": POOLS}}
-# fields, where, what is claimed
+# fields, partial index filter, filter of the claim
 INDEXES = {
     "none": (None, None, WAITING),
     "compound": (["state", "-priority", "n"], None, WAITING),
@@ -37,7 +37,7 @@ INDEXES = {
         ({"storage_mode": "memory-first", "sync_writes": True}, "none", 200),
     ],
 )
-def test_no_job_is_given_twice(tmp_path, settings, index, jobs):
+def test_no_job_is_claimed_twice(tmp_path, settings, index, jobs):
     pad = "p" * (500 if settings["storage_mode"] == "persistent" else 0)
     with velocity.open(tmp_path / "d", **settings) as db:
         c = db.create_collection("jobs")
@@ -77,7 +77,7 @@ def test_no_job_is_given_twice(tmp_path, settings, index, jobs):
 
 
 @pytest.mark.parametrize("storage_mode", ["memory-only", "persistent"])
-def test_what_always_matches_is_always_found(tmp_path, storage_mode):
+def test_documents_that_always_match_are_always_found(tmp_path, storage_mode):
     where = {} if storage_mode == "memory-only" else {"data_dir": tmp_path / "d", "cache_size": 1}
     with velocity.open(**where, storage_mode=storage_mode) as db:
         c = db.create_collection("c")
@@ -86,7 +86,7 @@ def test_what_always_matches_is_always_found(tmp_path, storage_mode):
         steady = [f"s{n}" for n in range(300)]
         fields = {"k": 1, "tags": ["a", "b"], "pad": "p" * 2000, "change": 0}
         c.put_many((id, {**fields, "n": n}) for n, id in enumerate(steady))
-        readers = threading.Semaphore(0)  # released by each that is done
+        readers = threading.Semaphore(0)  # each reader releases it when done
         done = threading.Event()
 
         def write(number):
@@ -135,7 +135,7 @@ def test_what_always_matches_is_always_found(tmp_path, storage_mode):
         run_threads(lambda number: (write, write, read, read, stop)[number](number), 5)
 
 
-def test_while_indexes_come_and_go_and_the_database_closes():
+def test_queries_during_index_changes_and_close():
     for _ in range(3):
         db = velocity.open()
         c = db.create_collection("c")
@@ -162,7 +162,7 @@ def test_while_indexes_come_and_go_and_the_database_closes():
         run_threads(lambda number: (change if number == 0 else read)(number), 4)
 
 
-def test_concurrent_upserts_by_id_make_one():
+def test_concurrent_upserts_by_id_create_one_document():
     with velocity.open() as db:
         c = db.create_collection("c")
 

@@ -1,11 +1,11 @@
-"""Readers without the GIL beside a writer that inserts, replaces, removes, grows and shrinks.
+"""Readers without the GIL, concurrent with a writer that grows and shrinks the hash table.
 
-Laws:
+Invariants:
   1. An id that is present throughout is found in every batch, however the leaves move.
-  2. What is found under an id is a payload that was put there: never another's, never freed memory
+  2. A lookup returns a payload that was stored under that id, never another id's or freed memory
      (debug builds fill freed blocks, and the hash in the block is compared).
   3. An id that is never inserted is never found.
-  4. A walk gives what is present throughout exactly once.
+  4. A walk returns each id that is present throughout exactly once.
   5. When readers and writer are done, everything retired can be freed, and the bytes add up.
 """
 
@@ -24,7 +24,7 @@ ROUNDS = 12
 
 @pytest.fixture(autouse=True)
 def eager_threads():
-    """On builds with a GIL a waiting reader gets it soon."""
+    """With a GIL, let a waiting reader acquire it soon."""
     before = sys.getswitchinterval()
     sys.setswitchinterval(1e-4)
     yield
@@ -32,12 +32,12 @@ def eager_threads():
 
 
 def payload_of(hash_, version):
-    """A payload that names its hash: readers can tell another id's."""
+    """Return a payload that encodes its hash, so that readers detect another id's payload."""
     return (hash_ * 0x9E3779B97F4A7C15 + version) & (2**64 - 1) & ~0xFFFF | version
 
 
 class Scene:
-    """A table, ids that stay, and what went wrong in any thread."""
+    """A table, the ids that are always present, and the errors of all threads."""
 
     def __init__(self, seed, shape):
         self.rng = random.Random(seed)
@@ -74,7 +74,10 @@ class Scene:
         assert self.table.collect() == 0
 
     def write(self):
-        """Grow by thousands, churn, shrink to what stays: each round splits and shrinks leaves."""
+        """Insert thousands of ids, replace some and remove them.
+
+        Each round splits and shrinks leaves.
+        """
         for version in range(1, ROUNDS + 1):
             come = sorted({self.new_hash() for _ in range(4000)} - set(self.stay))
             for hash_ in come:
@@ -92,7 +95,7 @@ class Scene:
         while not self.stop.is_set():
             found = self.table.find_many_nogil(stay)
             for hash_, payload in zip(stay, found, strict=True):
-                assert payload is not None, "an id that stays was missed"
+                assert payload is not None, "a permanent id was missed"
                 assert payload == payload_of(hash_, payload & 0xFFFF), "another id's payload"
                 assert payload & 0xFFFF <= ROUNDS
             assert set(self.table.find_many_nogil(self.never)) == {None}
@@ -114,17 +117,17 @@ def any_hash(rng):
 
 
 def few_homes(rng):
-    """256 homes in each of four quarters: long probes over many deleted slots."""
+    """256 home slots in each of four quarters, for long probes over many deleted slots."""
     return rng.getrandbits(64) & (0b11 << 62 | 0xFF << 34 | (1 << 34) - 1)
 
 
 @pytest.mark.parametrize("shape", [any_hash, few_homes])
-def test_readers_beside_a_growing_and_shrinking_table(shape):
+def test_reads_while_the_table_grows_and_shrinks(shape):
     scene = Scene(1, shape)
     scene.run(scene.read, scene.read)
 
 
-def test_walks_beside_a_growing_and_shrinking_table():
+def test_walks_while_the_table_grows_and_shrinks():
     scene = Scene(2, any_hash)
     scene.run(scene.walk, scene.read)
 

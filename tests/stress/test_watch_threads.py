@@ -1,5 +1,8 @@
-"""Writers and watches in threads. Laws: each watch sees each change once, in one order, and the order leads to what is
-there at the end; compaction and late watches change nothing of that."""
+"""Concurrent writers and watches.
+
+Invariants: every watch sees each change once and in the same order, and replaying the changes gives
+the final contents. Compaction and watches that start late do not affect this.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +32,11 @@ def write(users, thread):
             users.put(f"t{n}", {"n": n}, ttl=0.001)
 
 
-def test_every_watch_sees_the_same(small_segments, store):
+def test_every_watch_sees_the_same_changes(small_segments, store):
     check_watches(store.open())
 
 
-def test_every_watch_sees_the_same_when_writes_are_synced(small_segments, durable):
+def test_every_watch_sees_the_same_changes_with_sync_writes(small_segments, durable):
     check_watches(durable.open(sync_writes=True))
 
 
@@ -70,7 +73,7 @@ def check_watches(db):
 
 
 def test_threads_that_share_a_watch(store):
-    """Each change goes to one of them, and to each they come in order."""
+    """Each change goes to one thread, and each thread gets its changes in order."""
     users = store.open().create_collection("users")
     shared, alone = users.watch(), users.watch()
 
@@ -90,11 +93,11 @@ def test_threads_that_share_a_watch(store):
     assert sorted(places([event]) for event in taken) == [places([e]) for e in drain(alone)]
 
 
-def test_watches_that_come_and_go(small_segments, store):
-    """Each watch begins where the one before ended: together they see all."""
+def test_resumed_watches_see_every_change(small_segments, store):
+    """Each watch resumes where the previous one ended."""
     db = store.open()
     users = db.create_collection("users")
-    keeper = users.watch()  # keeps the history, where compaction or the ring would not
+    keeper = users.watch()  # pins the history against compaction and the ring buffer
     begin = db.stats().sequence
 
     def work(number):

@@ -1,1 +1,1 @@
-"""What the tests share: databases in every mode, a plain model, child processes, files, faults."""
+"""Shared test helpers: databases in every mode, models, child processes, files and faults."""

@@ -1,4 +1,4 @@
-"""A headless Chromium that is told what to do through a pipe, in its DevTools protocol."""
+"""A headless Chromium, controlled through a pipe with the DevTools protocol."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Browser:
         return json.loads(message)
 
     def ask(self, script):
-        """What an expression gives in the page."""
+        """Evaluate an expression in the page and return its value."""
         asked = {"expression": script, "awaitPromise": True, "returnByValue": True}
         return self.call("Runtime.evaluate", **asked)["result"].get("value")
 

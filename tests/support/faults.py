@@ -1,4 +1,4 @@
-"""Make a system call of the engine fail for a while."""
+"""Make a system call of the engine fail temporarily."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from velocity._core import engine
 def fault(
     point: str, error: int, after: int = 0, *, once: bool = False, short: bool = False
 ) -> Iterator[None]:
-    """point: a name of fileio.h's list in lower case; error: an errno; after: calls that still succeed."""
+    """Fail calls with the errno `error`, once `after` calls have succeeded.
+
+    `point` is a fault point of fileio.h, in lower case.
+    """
     engine.fault_set(point, after, error, once=once, short=short)
     try:
         yield

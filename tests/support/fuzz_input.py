@@ -1,4 +1,4 @@
-"""Inputs of the fuzz targets that read documents, taken apart as tests/fuzz/documents.h does it."""
+"""Parses the inputs of the document fuzz targets in the same way as tests/fuzz/documents.h."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from velocity._core.codec import Codec
 
 
 class Input:
-    """Used up from its begin; zeros behind its end."""
+    """An input that is consumed from the start. Reads past its end return zeros."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data

@@ -1,6 +1,8 @@
-"""A call that is held where it reads a document from disk, so that others can be made meanwhile.
+"""Pauses a call at a disk read, so that a test can make other calls concurrently.
 
-What is served is read by a thread of the server. `anywhere`: any thread is held, since nobody else reads then."""
+For a served database, a server thread does the read. With `anywhere`, whichever thread reads first
+is paused; use it when no other thread reads.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,10 @@ from velocity.py.server.dispatch import answer
 
 
 class Held:
-    """A call in a thread of its own, held at the first read for which `when` is true. `end` lets it go: what it returned, or raised."""
+    """Runs a call in a thread, and pauses it at the first read for which `when` is true.
+
+    `end` resumes the call, and returns its result or its exception.
+    """
 
     def __init__(
         self,

@@ -1,6 +1,7 @@
-"""Debian's package index as documents: a parser of its stanzas, and a like index made by a seed.
+"""Debian's package index as documents: a parser, and a similar index generated from a seed.
 
-The format is that of `apt-cache dumpavail`: deb822(5) stanzas, relations as in Debian Policy 7.1.
+The format is that of `apt-cache dumpavail`: deb822(5) stanzas, with relations as in Debian Policy
+7.1.
 """
 
 from __future__ import annotations
@@ -40,7 +41,10 @@ WORDS = (
 
 
 def stanzas(text):
-    """The fields of each stanza; a line that begins with a space goes on with the one before."""
+    """Yield the fields of each stanza.
+
+    A line that begins with a space continues the previous one.
+    """
     for stanza in re.split(r"\n{2,}", text.strip()):
         fields, name = {}, ""
         for line in stanza.splitlines():
@@ -53,7 +57,10 @@ def stanzas(text):
 
 
 def relations(text):
-    """`a (>= 1) | b, c:any`: a dict for each package that is named."""
+    """Parse relations such as `a (>= 1)
+
+    b, c:any` into one dict per package.
+    """
     found = []
     for group, alternatives in enumerate(filter(None, map(str.strip, text.split(",")))):
         for choice in alternatives.split("|"):
@@ -66,7 +73,7 @@ def relations(text):
 
 
 def document(fields):
-    """(id, fields) as they are stored. A package may be there in several versions."""
+    """Return the (id, fields) to store. A package can appear in several versions."""
     needed = ", ".join(filter(None, [fields.get("Pre-Depends"), fields.get("Depends")]))
     id = f"{fields['Package']}_{fields['Version']}_{fields['Architecture']}"
     return id, {
@@ -87,7 +94,7 @@ def _version(rng):
 
 
 def _relation(rng, names):
-    # Few packages are needed by many others, as libc6 is.
+    # A few packages, like libc6, are dependencies of many others.
     name = names[int(len(names) * rng.random() ** 4)]
     qualifier = rng.choice(["", "", "", ":any"])
     bound = (
@@ -97,7 +104,7 @@ def _relation(rng, names):
 
 
 def made_index(count, seed):
-    """The text of an index with so many stanzas."""
+    """Return the text of an index with `count` stanzas."""
     rng = random.Random(seed)
     names = [
         f"{rng.choice(['lib', 'python3-', 'fonts-', ''])}{word}{number}"
@@ -123,7 +130,7 @@ def made_index(count, seed):
             lines += ["Tag: role::program, interface::x11,", f" use::{rng.choice(WORDS[:9])}"]
         if rng.random() < 0.98:
             lines.append(f"Section: {rng.choices(list(SECTIONS), SECTIONS.values())[0]}")
-        # Sizes that several packages share: the order within them is open.
+        # Several packages share each size, so their sort order is unspecified.
         lines.append(f"Size: {int(10 ** rng.uniform(3, 5)) // 100 * 100}")
         made.append("\n".join(lines) + "\n")
     return "\n".join(made)
@@ -143,7 +150,7 @@ def system_index():
     ).stdout.decode()
 
 
-# A machine without Debian's index asks the questions of the made one only.
+# Without Debian's index, the tests use only the generated one.
 INDEXES = {"made": lambda: made_index(3_000, "packages")}
 if system_has_index():
     INDEXES["system"] = system_index

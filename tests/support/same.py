@@ -1,4 +1,4 @@
-"""Equality that tells apart what `==` does not: int from float and bool, -0.0 from 0.0, and NaN equals itself."""
+"""Strict equality: int, float and bool differ, -0.0 differs from 0.0, and NaN equals itself."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A collection with full-text fields, and what a search of it finds."""
+"""A collection with full-text fields, and a helper to search it."""
 
 from __future__ import annotations
 

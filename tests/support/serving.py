@@ -1,4 +1,4 @@
-"""Clients of a served database that say exactly what a test wants them to."""
+"""Low-level clients of a served database, which send exactly the bytes that a test specifies."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from velocity.py.wire.frames import ERROR, HELLO, WELCOME, Channel
 from velocity.py.wire.handshake import hello
 from velocity.py.wire.values import decoded
 
-CALLS = 200  # of the child of count_while_busy
-BUSY = 100_000_000  # numbers that are added up meanwhile
+CALLS = 200  # made by the child process of count_while_busy
+BUSY = 100_000_000  # numbers that the parent adds up during those calls
 
 
 class Raw:
@@ -57,18 +57,18 @@ class Raw:
         self.channel.send(request, kind, payload)
 
     def read_all(self) -> bytes:
-        """What comes until the server ends the connection."""
-        come = b""
+        """Read until the server closes the connection."""
+        data = b""
         try:
             while more := receive(self.socket):
-                come += more
+                data += more
         except ConnectionResetError:
             pass
-        return come
+        return data
 
 
 class Caller(Raw):
-    """Makes hot calls: each of a collection's methods that the server's core answers is one of this."""
+    """Makes fast-path calls. It has each collection method that the server's core handles."""
 
     def __init__(self, address: str, collection: Collection | tuple[str, int]) -> None:
         super().__init__(address)
@@ -100,7 +100,7 @@ class Caller(Raw):
 
 
 class MailCaller(Caller):
-    """The same by memory that is shared with the server."""
+    """Makes fast-path calls through a mailbox, which is memory shared with the server."""
 
     def __init__(self, address: str, collection: Collection | tuple[str, int]) -> None:
         super().__init__(address, collection)
@@ -123,7 +123,7 @@ class MailCaller(Caller):
 
 @contextmanager
 def core_server(db: VelocityDB, directory: os.PathLike[str], stall_timeout: float) -> Iterator[str]:
-    """The address of a server that waits no longer than this for its clients."""
+    """Yield the address of a server with this stall timeout."""
     with Server(
         db, [address_of(f"unix:{directory}/impatient.sock")], None, stall_timeout
     ) as server:
@@ -131,9 +131,11 @@ def core_server(db: VelocityDB, directory: os.PathLike[str], stall_timeout: floa
 
 
 def count_while_busy(address: str, collection: Collection) -> tuple[float, float]:
-    """When another process had made its calls, and until when this one kept the interpreter, which has let nobody else run
-    from before the first of them."""
-    code = f"from support.serving import call_when_told; call_when_told({address!r}, {collection._number})"
+    """Hold the GIL while another process makes calls, from before its first call.
+
+    Return the times at which the calls finished and at which the GIL was released.
+    """
+    code = f"from support.serving import call_on_request; call_on_request({address!r}, {collection._number})"
     path = os.pathsep.join([str(TESTS), str(TESTS.parent)])
     with Program(
         [sys.executable, "-c", code],
@@ -151,7 +153,7 @@ def count_while_busy(address: str, collection: Collection) -> tuple[float, float
         return float(child.stdout.readline()), until
 
 
-def call_when_told(address: str, number: int) -> None:
+def call_on_request(address: str, number: int) -> None:
     with Caller(address, ("users", number)) as caller:
         caller.get("a")
         print("ready", flush=True)

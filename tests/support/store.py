@@ -1,4 +1,4 @@
-"""A place for one database under test, that ends with the checks every scenario ends with."""
+"""Manages one database under test, and runs the common checks at the end."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Store:
         self.path = path
         self.backend = backend
         self.durable = mode != "memory-only"
-        self.verified = True  # a test that damages the files on purpose says False
+        self.verified = True  # a test that corrupts the files on purpose sets this to False
         self._open = []
         self._async_servers = ExitStack()
         self._settings = {}
@@ -57,7 +57,7 @@ class Store:
             db.flush()
 
     def reopen(self, db=None, **more):
-        """Close what is open (db, when the caller names it) and open again, by default as before."""
+        """Close all open handles, including `db`, and reopen with the same settings by default."""
         assert db is None or db in self._open
         assert self.durable, "memory-only keeps nothing"
         self.close()
@@ -104,7 +104,7 @@ def emptied(db, name, schema=None):
 
 
 def contents(collection) -> dict[str, tuple[int, dict]]:
-    """Every document of a collection as id -> (version, fields), by a scan checked against the other ways to look."""
+    """Return id -> (version, fields) from a scan, cross-checked against the other read methods."""
     found = {doc.id: (doc.version, doc.fields) for doc in collection.scan()}
     assert list(found) == sorted(found, key=str.encode)
     assert len(collection) == len(found) == collection.count()

@@ -1,4 +1,4 @@
-"""Threads that start together, and whose exceptions are the test's."""
+"""Threads that start together and propagate their exceptions to the test."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from support.waiting import DEADLINE, join
 
 
 def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
-    """Run work(0), work(1), … at once; their results in order. The first exception is raised."""
+    """Run work(0), work(1), … concurrently. Return their results, or raise the first exception."""
     results: list[Any] = [None] * count
     errors: list[BaseException] = []
     start = threading.Barrier(count)
@@ -43,7 +43,7 @@ def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
 
 @contextmanager
 def running(*works: Callable[[], Any]) -> Iterator[None]:
-    """Each in a thread of its own, which the block has to bring to an end."""
+    """Run each function in its own thread. The block must make them return."""
     threads = [threading.Thread(target=work) for work in works]
     for thread in threads:
         thread.start()

@@ -1,4 +1,4 @@
-"""What a watch gave, in a form to compare; and a collection made from it again."""
+"""Helpers to compare the events of a watch, and to rebuild a collection from them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def take(watch: Watch, count: int) -> list[ChangeEvent]:
 
 
 def drain(watch: Watch) -> list[ChangeEvent]:
-    """All events that are there already."""
+    """Return all events that are available without waiting."""
     events = []
     while event := watch.next(0):
         events.append(event)
@@ -26,14 +26,17 @@ def plain(events: Iterable[ChangeEvent]) -> list[tuple[str, str, dict | None, in
 
 
 def places(events: Iterable[ChangeEvent]) -> list[tuple[int, int]]:
-    """Where the events were in the log: rising, for each comes once and in order."""
+    """Return the log positions of the events, and assert that they are strictly increasing."""
     found = [(event.sequence, event.position) for event in events]
     assert found == sorted(set(found))
     return found
 
 
 def replay(events: Iterable[ChangeEvent]) -> dict[str, tuple[int, dict]]:
-    """id -> (version, fields) after the changes; as support.store.contents. Each must fit the one before."""
+    """Return id -> (version, fields) after the events, like support.store.contents.
+
+    Each event must be consistent with the previous one.
+    """
     state: dict[str, tuple[int, dict]] = {}
     for event in events:
         before = state.pop(event.id, None)

@@ -1,4 +1,4 @@
-"""Clients of a cluster that go on while its nodes fail."""
+"""Clients of a cluster that keep running while its nodes fail."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ CLIENTS = 3
 
 
 class Clients:
-    """Threads that do the same again and again, each on another node: one is where the fault is, and the others go on."""
+    """Threads that repeat an operation, each on a different node.
+
+    One of them is on the faulty node, and the others continue.
+    """
 
     def __init__(self, nodes):
         self.nodes, self.ended = nodes, threading.Event()
@@ -40,11 +43,11 @@ class Clients:
 
 
 class Counting(Clients):
-    """They add to one number, and know how often that was acknowledged."""
+    """Clients that increment one counter and record the acknowledged increments."""
 
     def __init__(self, nodes):
         self.unsure = [0] * CLIENTS
-        self.steps = []  # that were acknowledged: begin, end, version of the document
+        self.steps = []  # acknowledged increments: begin, end, document version
         super().__init__(nodes)
 
     def act(self, at, db):
@@ -56,12 +59,12 @@ class Counting(Clients):
             raise
         self.steps.append((begin, time.monotonic(), version))
 
-    def go_on(self):
+    def wait_for_progress(self):
         before = len(self.steps)
         eventually(lambda: len(self.steps) > before + 10)
 
     def are_in_order(self):
-        """No step has a lower version than one that had ended when it began."""
+        """Whether every increment has a higher version than those that ended before it began."""
         ended, highest = sorted((end, version) for _, end, version in self.steps), 0
         at = 0
         for begin, _, version in sorted(self.steps):

@@ -1,4 +1,4 @@
-"""Clusters of nodes in this process. nodes.py has processes."""
+"""Clusters whose nodes run in this process. See nodes.py for separate processes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ ROOT = Path(__file__).parents[3]
 
 
 def free_ports(count):
-    """A connection has just ended on each. For a minute the system gives them only to who names them, not to other tests."""
+    """Return ports on which a connection has just been closed.
+
+    For a minute the system does not assign them to other tests, but they can be bound explicitly.
+    """
     ports = []
     for _ in range(count):
         with (
@@ -28,8 +31,8 @@ def free_ports(count):
 
 
 @contextlib.contextmanager
-def disk_stands_still(part):
-    """For files with that in their paths. Gives an event: a sync waits."""
+def blocked_syncs(part):
+    """Block syncs of files whose path contains `part`. Yields an event that a blocked sync sets."""
     waits, go = threading.Event(), threading.Event()
 
     def watch(point, path, to, done, error):
@@ -46,7 +49,7 @@ def disk_stands_still(part):
 
 
 class Cluster:
-    """Nodes n1, n2, ... below a directory."""
+    """Nodes n1, n2, ... in subdirectories of a directory."""
 
     def __init__(self, directory, count=3, **settings):
         self.directory, self.settings = directory, settings
@@ -75,7 +78,7 @@ class Cluster:
         return self.nodes[name]
 
     def join(self, name, through, **about):
-        """A node that comes later."""
+        """Add a node to the running cluster."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
         cluster = ClusterConfig(name, address, join=self.addresses[through], **about)
         self.nodes[name] = VelocityDB(
@@ -88,11 +91,11 @@ class Cluster:
         self.nodes.pop(name).close()
 
     def agree(self):
-        """All nodes have the same documents, down to versions and times."""
+        """Assert that all nodes have the same documents, including versions and timestamps."""
         replicas = [db._backend.node.replica for db in self.nodes.values()]
 
         def states():
-            """None: an entry was applied meanwhile, on some node."""
+            """Return None if a node applied an entry during the scan."""
             before = {each.applied for each in replicas}
             if len(before) > 1 or any(each.has_expired() for each in replicas):
                 return None
@@ -108,7 +111,7 @@ class Cluster:
             return found if {each.applied for each in replicas} == before else None
 
         for db in self.nodes.values():
-            db.list_collections()  # waits until it has all
+            db.list_collections()  # waits until the node has caught up
         first, *others = eventually(states)
         assert all(state == first for state in others)
         return first

@@ -1,7 +1,7 @@
-"""Links between nodes that can be cut, each direction by itself.
+"""Links between nodes that can be cut in each direction separately.
 
-Each node runs in a directory of its own and knows the others by relative paths. So the socket that
-it connects to is one of ours, and what goes through is passed on to the other node, or held back.
+Each node runs in its own directory and addresses the others by relative paths. It therefore
+connects to a proxy socket, which forwards the data to the other node or holds it back.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ import threading
 
 from support.waiting import DEADLINE, join
 
-AT_ONCE = 1 << 16
+BUFFER_SIZE = 1 << 16
 
 
 class Links:
-    """directory: of each node, below which its own socket has its name."""
+    """`directory` has a subdirectory for each node, in which the node's socket has its name."""
 
     def __init__(self, directory):
         self.directory = directory
-        self._open = {}  # by who sends and who gets it: whether anything passes
+        self._open = {}  # by (sender, receiver): an event that is set while data passes
         self._listeners = []
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever)
@@ -43,14 +43,14 @@ class Links:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def add(self, name):
-        """A node. The others find it from now on, and it them."""
+        """Add a node, with links to and from all others."""
         (self.directory / name).mkdir()
         for other in self.directory.iterdir():
             for pair in ((name, other.name), (other.name, name)) if other.name != name else ():
                 asyncio.run_coroutine_threadsafe(self._serve(*pair), self._loop).result(DEADLINE)
 
     def cut(self, *pairs):
-        """Hold back what goes from the first to the second of each."""
+        """Hold back the data of each (sender, receiver) pair."""
         for pair in pairs:
             self._loop.call_soon_threadsafe(self._open[pair].clear)
 
@@ -71,9 +71,8 @@ class Links:
                 task = self._loop.create_task(
                     self._pass_on(here, self.directory / receiver / receiver, passes)
                 )
-                task.add_done_callback(
-                    lambda _: here.close()
-                )  # also if it is cancelled before it has begun
+                # Close the socket even if the task is cancelled before it starts.
+                task.add_done_callback(lambda _: here.close())
 
         listener = socket.create_server(
             str(self.directory / sender / receiver), family=socket.AF_UNIX
@@ -85,7 +84,7 @@ class Links:
     async def _pass_on(self, here, path, passes):
         async def pump(source, sink):
             with contextlib.suppress(OSError):
-                while data := await self._loop.sock_recv(source, AT_ONCE):
+                while data := await self._loop.sock_recv(source, BUFFER_SIZE):
                     await passes.wait()
                     await self._loop.sock_sendall(sink, data)
             with contextlib.suppress(OSError):

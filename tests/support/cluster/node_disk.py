@@ -1,4 +1,4 @@
-"""`velocity` on a disk that is as each line of the standard input says: "full", "slow" or "good"."""
+"""Runs `velocity` with a disk whose state is set by lines on stdin: "full", "slow" or "good"."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import time
 from velocity._core import engine
 from velocity.py.cli import main
 
-SLOW = 0.05  # seconds that a sync takes longer
+SLOW = 0.05  # seconds added to each sync
 
 
 def slowly(point, path, to, done, error):

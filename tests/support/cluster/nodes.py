@@ -1,4 +1,4 @@
-"""Nodes that are processes: `velocity serve --node-id`."""
+"""Nodes in separate processes, run by `velocity serve --node-id`."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ class Nodes:
         self.links.close()
 
     def start_all(self):
-        """n1, n2 and n3. When they are new, the others join the first."""
+        """Start n1, n2 and n3. In a new cluster, n2 and n3 join n1."""
         for name in ("n1", "n2", "n3"):
             self.start(name, None if name == "n1" else "n1")
 
     def start(self, name, join=None, speaks=None):
-        """speaks: the oldest and newest version between nodes, of another release."""
+        """`speaks` simulates another release: its oldest and newest cluster protocol version."""
         if not (self.directory / name).exists():
             self.links.add(name)
         arguments = ["serve", "--node-id", name, "-d", "data", "--listen", f"unix:{name}"]
@@ -68,24 +68,24 @@ class Nodes:
             self.kill(name)
 
     def stop(self, name):
-        """As a rolling restart does it."""
+        """Stop a node gracefully, as in a rolling restart."""
         process = self.processes.pop(name)
         process.terminate()
         try:
             assert process.wait(DEADLINE / 2) == 0
         except subprocess.TimeoutExpired:
-            process.send_signal(signal.SIGABRT)  # it says where its threads are
+            process.send_signal(signal.SIGABRT)  # dumps the stacks of its threads
             raise
         process.communicate()
 
     def pause(self, name):
         self.processes[name].send_signal(signal.SIGSTOP)
 
-    def go_on(self, name):
+    def resume(self, name):
         self.processes[name].send_signal(signal.SIGCONT)
 
     def disk(self, name, state):
-        """From now on the node's disk is "full", "slow" or "good"."""
+        """Make the node's disk "full", "slow" or "good"."""
         process = self.processes[name]
         print(state, file=process.stdin, flush=True)
         assert process.stdout.readline() == f"{state}\n"
@@ -100,18 +100,23 @@ class Nodes:
         return velocity.connect(*self.running(), timeout=timeout)
 
     def leader(self):
-        """Who leads as a majority sees it."""
+        """Return the leader that a majority of the nodes reports."""
 
-        def asked():
-            said = []
+        def majority_leader():
+            leaders = []
             for address in self.running():
                 with (
                     contextlib.suppress(velocity.UnavailableError),
                     velocity.connect(address, timeout=1) as db,
                 ):
-                    said.append(db.cluster.leader())
+                    leaders.append(db.cluster.leader())
             return next(
-                (name for name in said if name and 2 * said.count(name) > len(self.processes)), None
+                (
+                    name
+                    for name in leaders
+                    if name and 2 * leaders.count(name) > len(self.processes)
+                ),
+                None,
             )
 
-        return eventually(asked)
+        return eventually(majority_leader)

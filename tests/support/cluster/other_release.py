@@ -1,6 +1,7 @@
-"""`velocity` as a release would be whose nodes speak other versions: the arguments begin with the oldest and the newest.
+"""Runs `velocity` as a release with other cluster protocol versions.
 
-From version 2 on, messages and entries are squeezed, so that version 1 reads neither.
+The first two arguments are the oldest and the newest version. From version 2 on, messages and
+entries are compressed, so that version 1 can read neither.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import zlib
 
 from velocity.py.cluster.raft import entries, messages
 
-MARK = b"\xff" * 8  # begins entries; no session is like that
+MARK = b"\xff" * 8  # prefix of the entries; never a valid session id
 
 _unpack = entries.unpack
 
@@ -24,18 +25,20 @@ def unpack_entry(data):
 
 
 def speak(oldest, newest):
-    """Before anything else of the cluster is imported, since others take `unpack` by its name."""
+    """Call this before other cluster modules are imported, because they import `unpack` by name."""
     entries.unpack = unpack_entry
     from velocity.py.cluster.raft.versions import CODECS, Codec
 
-    squeezed = Codec(
+    compressed = Codec(
         lambda message: zlib.compress(messages.pack(message)),
         lambda data: messages.unpack(zlib.decompress(data)),
         pack_batch,
     )
     first = CODECS.copy()
     CODECS.clear()
-    CODECS.update({version: first.get(version, squeezed) for version in range(oldest, newest + 1)})
+    CODECS.update(
+        {version: first.get(version, compressed) for version in range(oldest, newest + 1)}
+    )
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Clients that read, write and swap a few documents, and a public checker that judges what they saw.
+"""Clients that read, write and swap a few documents, and a linearizability check of their history.
 
-The checker is Porcupine, which tests/porcupine/main.go calls.
+The checker is Porcupine, called by tests/porcupine/main.go.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ KEYS = 2  # documents of each level at a time
 
 
 def seen(client, key, act, begin, **more):
-    """One call, as main.go reads it. It ends now."""
+    """Return the record of a call that ends now, in the format that main.go reads."""
     return {
         "client": client,
         "key": key,
@@ -33,12 +33,16 @@ def seen(client, key, act, begin, **more):
 
 
 class Registers(Clients):
-    """turn: others may count it up, so that the clients go on to new documents. Histories are short then, and judged soon."""
+    """Clients that record a history.
+
+    Increment `turn` to move them to new documents, which keeps each document's history short and
+    fast to check.
+    """
 
     def __init__(self, nodes):
         self.seen, self.turn = [], 0
         self.choose = [random.Random(client) for client in range(CLIENTS)]
-        self.last = {}  # what a client found in a document
+        self.last = {}  # the value that each client last saw in each document
         self.writes = [0] * CLIENTS
         with nodes.connect() as db:
             for level in LEVELS:
@@ -79,14 +83,14 @@ class Registers(Clients):
 
 
 def value_of(fields):
-    """Of a document; "" when there is none."""
+    """Return the value of a document, or "" if it does not exist."""
     return fields["v"] if fields else ""
 
 
-def judge(history):
+def is_linearizable(history):
     """Whether a history is linearizable."""
     found = {each.get("found") for each in history}
-    # A write that may have failed, and whose value nobody saw, may as well not have been.
+    # A write with an unknown outcome whose value no client saw can be treated as not applied.
     known = [each for each in history if "unknown" not in each or each["value"] in found]
     lines = "\n".join(map(json.dumps, known))
     done = subprocess.run(
@@ -97,7 +101,7 @@ def judge(history):
 
 
 def stale_read(nodes):
-    """The history of a node that is cut off, and asked what it has itself."""
+    """Return a history with a stale read: a local read on an isolated node."""
     away = next(name for name in nodes.processes if name != nodes.leader())
     history = []
     others = [nodes.address(name) for name in nodes.processes if name != away]

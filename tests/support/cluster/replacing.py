@@ -1,8 +1,8 @@
-"""Nodes of a cluster are killed and replaced, stand still and are cut off while clients count.
+"""Kills, replaces, pauses and partitions the nodes of a cluster while clients increment a counter.
 
-`make replacing`, see docs/internals/testing.md. Each acknowledged step must count once, in the order in which
-they were made, and at the end all nodes must have the same count. Porcupine judges what other clients
-have seen (registers.py).
+Run with `make replacing`; see docs/internals/testing.md. Each acknowledged increment must be
+applied once and in real-time order, and all nodes must end with the same count. Porcupine checks
+the history of additional clients (registers.py).
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ import time
 import velocity
 from support.cluster.clients import Counting
 from support.cluster.nodes import Nodes
-from support.cluster.registers import Registers, judge, stale_read
+from support.cluster.registers import Registers, is_linearizable, stale_read
 from support.waiting import attempts, eventually
 
 
-def all_seats_are_taken(nodes):
+def wait_for_three_voters(nodes):
     with nodes.connect() as db:
         eventually(lambda: sum(each.role != "learner" for each in db.cluster.members()) == 3)
 
@@ -37,78 +37,78 @@ def remove(nodes, name):
 def replace(nodes, counting, choose, number):
     victim = choose.choice(sorted(nodes.processes))
     nodes.kill(victim)
-    counting.go_on()
+    counting.wait_for_progress()
     if choose.random() < 0.4:
         nodes.start(victim)
     else:
         remove(nodes, victim)
         nodes.start(f"n{number}", choose.choice(sorted(nodes.processes)))
-    all_seats_are_taken(nodes)
+    wait_for_three_voters(nodes)
 
 
 def leader_is_cut_off(nodes, counting, choose):
     nodes.links.isolate(nodes.leader())
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.links.heal()
 
 
-def leader_is_not_heard(nodes, counting, choose):
+def leader_cannot_send(nodes, counting, choose):
     leader = nodes.leader()
     nodes.links.cut(*((leader, other) for other in nodes.processes if other != leader))
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.links.heal()
 
 
-def leader_does_not_hear(nodes, counting, choose):
+def leader_cannot_receive(nodes, counting, choose):
     leader = nodes.leader()
     nodes.links.cut(*((other, leader) for other in nodes.processes if other != leader))
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.links.heal()
 
 
 def one_link_fails(nodes, counting, choose):
     nodes.links.cut(tuple(choose.sample(sorted(nodes.processes), 2)))
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.links.heal()
 
 
-def leader_stands_still(nodes, counting, choose):
+def leader_is_paused(nodes, counting, choose):
     leader = nodes.leader()
     nodes.pause(leader)
-    counting.go_on()
-    nodes.go_on(leader)
+    counting.wait_for_progress()
+    nodes.resume(leader)
 
 
-def all_start_again(nodes, counting, choose):
+def rolling_restart(nodes, counting, choose):
     for name in list(nodes.processes):
         nodes.stop(name)
-        counting.go_on()
+        counting.wait_for_progress()
         nodes.start(name)
-        counting.go_on()
+        counting.wait_for_progress()
 
 
 def disk_is_slow(nodes, counting, choose):
     leader = nodes.leader()
     nodes.disk(leader, "slow")
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.disk(leader, "good")
 
 
 def disk_is_full(nodes, counting, choose):
     leader = nodes.leader()
     nodes.disk(leader, "full")
-    counting.go_on()
+    counting.wait_for_progress()
     nodes.kill(leader)
     nodes.start(leader)
 
 
 FAULTS = (
     leader_is_cut_off,
-    leader_is_not_heard,
-    leader_does_not_hear,
+    leader_cannot_send,
+    leader_cannot_receive,
     one_link_fails,
-    leader_stands_still,
-    all_start_again,
+    leader_is_paused,
+    rolling_restart,
     disk_is_slow,
     disk_is_full,
 )
@@ -116,14 +116,14 @@ FAULTS = (
 
 @contextlib.contextmanager
 def counted(directory):
-    """Three nodes, and clients that count on them."""
+    """Three nodes, and clients that increment a counter on them."""
     with Nodes(directory) as nodes:
         nodes.start("n1")
         with nodes.connect() as db:
             db.create_collection("counts", consistency="strong").put("c", {"n": 0})
         nodes.start("n2", "n1")
         nodes.start("n3", "n2")
-        all_seats_are_taken(nodes)
+        wait_for_three_voters(nodes)
         counting = Counting(nodes)
         try:
             yield nodes, counting
@@ -132,17 +132,17 @@ def counted(directory):
 
 
 def check(nodes, counting):
-    """Raise AssertionError unless each acknowledged step has counted once, on all nodes."""
+    """Raise AssertionError unless each acknowledged increment was applied once, on all nodes."""
     counting.end()
     sure, unsure = len(counting.steps), sum(counting.unsure)
     found = set()
     for address in nodes.running():
         with velocity.connect(address, timeout=30) as db:
             found.add(db["counts"]["c"]["n"])
-    said = f"{sure} steps were acknowledged, {unsure} may have taken effect; the nodes have {found}"
-    assert len(found) == 1 and sure <= found.pop() <= sure + unsure, said
-    assert counting.are_in_order(), "a step came before one that had ended when it began"
-    return said
+    summary = f"{sure} increments were acknowledged, {unsure} may have taken effect; the nodes have {found}"
+    assert len(found) == 1 and sure <= found.pop() <= sure + unsure, summary
+    assert counting.are_in_order(), "the increments are not in real-time order"
+    return summary
 
 
 def main():
@@ -152,7 +152,7 @@ def main():
     options = parser.parse_args()
     end, choose = time.monotonic() + options.seconds, random.Random(options.seed)
     with tempfile.TemporaryDirectory() as directory, counted(directory) as (nodes, counting):
-        assert not judge(stale_read(nodes)), "a planted stale read was not found"
+        assert not is_linearizable(stale_read(nodes)), "the checker missed an injected stale read"
         registers = Registers(nodes)
         number = 4
         try:
@@ -163,9 +163,9 @@ def main():
                 registers.turn = number
         finally:
             registers.end()
-        print(f"{number - 4} nodes were killed, and as often something else failed")
+        print(f"{number - 4} nodes were killed, and as many other faults were injected")
         print(check(nodes, counting))
-        assert judge(registers.seen), "build/porcupine.html shows what is not linearizable"
+        assert is_linearizable(registers.seen), "not linearizable: see build/porcupine.html"
         print(f"{len(registers.seen)} reads, writes and swaps are linearizable")
 
 

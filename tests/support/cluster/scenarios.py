@@ -13,7 +13,7 @@ from velocity.py.simulation.world import World
 
 
 class Stuck(Exception):
-    """The cluster rightly waits."""
+    """The cluster cannot make progress, which is correct in this situation."""
 
 
 class Prompt(World.timing):
@@ -21,7 +21,10 @@ class Prompt(World.timing):
 
 
 class Stage(World):
-    """Nothing happens but what the scene says. Messages on held links wait, on cut links they are lost."""
+    """A simulation in which only the scenario triggers events.
+
+    Messages are delayed on held links and lost on severed links.
+    """
 
     cluster = 1
     timing = Prompt
@@ -40,7 +43,7 @@ class Stage(World):
         while True:
             for name, site in list(self.sites.items()):
                 if site.node and name not in self.still:
-                    site.node.membership.last_check = site.clock()  # it changes no member by itself
+                    site.node.membership.last_check = site.clock()  # no automatic changes
                     site.do(site.node.tick)
             for packet in self.in_flight[:]:
                 sender, to, message = packet
@@ -59,7 +62,7 @@ class Stage(World):
         }
 
     def lead(self, name, voters=()):
-        """Make this node the leader, by its own time running out first."""
+        """Make this node the leader, by letting its election timeout expire first."""
         site = self.sites[name]
         for _ in range(60):
             if site.node.is_leader and site.node.has_committed_in_term():
@@ -68,23 +71,23 @@ class Stage(World):
                 if other.node:
                     other.node._SyncObj__raftElectionDeadline = 0 if other is site else 1e9
             self.go(0.05)
-        raise Stuck(f"{name} does not lead")
+        raise Stuck(f"{name} did not become the leader")
 
     def read_by_lease(self, old):
-        """An old leader, who hears nothing, is asked what it has."""
+        """Do a lease read on a former leader that receives no messages."""
         self.still = {"n2", "n3"}
         self._read(old, "lease")
         self.go()
 
     def stand(self, *sites):
-        """Have nodes stand for election. They have been told that they would win."""
+        """Make these nodes campaign, as if they had won the pre-vote."""
         for site in sites:
             site.node.election.pre_votes = set(self.sites)
             site.node._SyncObj__raftElectionDeadline = 0
             site.do(site.node.tick)
 
     def put(self, name):
-        """A write asked for at this node and answered by it."""
+        """Propose a write on this node, and wait for it to be acknowledged there."""
         before = self.count["acknowledged writes"]
         number = self.clients[1][0] + 1
         self.clients[1] = number, b""
@@ -93,11 +96,11 @@ class Stage(World):
         for _ in range(8):
             self.go()
         if self.count["acknowledged writes"] == before:
-            raise Stuck("no answer to a write")
+            raise Stuck("a write was not acknowledged")
 
 
 def lease_from_receipt(world):
-    """Answers of the followers reach the leader late, after another leader was chosen."""
+    """The followers' acknowledgements reach the leader after another leader was elected."""
     old = world.lead("n1")
     world.held = {("n2", "n1"), ("n3", "n1")}
     world.go(0.06)
@@ -111,11 +114,11 @@ def lease_from_receipt(world):
 
 
 def no_loyalty(world):
-    """A node that does not hear the leader asks one that does."""
+    """A node that cannot reach the leader requests a vote from one that can."""
     old = world.lead("n1")
     world.severed = world.links(["n1"], ["n2"])
     world.go(0.1)
-    world.held = {("n3", "n1")}  # which would tell the old leader
+    world.held = {("n3", "n1")}  # otherwise n3 would notify the old leader
     world.sites["n2"].node._SyncObj__raftElectionDeadline = 0
     world.go(0.05, lambda: world.sites["n2"].node.is_leader)
     world.still = {"n1"}
@@ -125,7 +128,7 @@ def no_loyalty(world):
 
 
 def no_silence_after_start(world):
-    """The same, and the node asked has just started: it does not know what it promised."""
+    """Like no_loyalty, but the voter has just restarted and forgotten the lease it granted."""
     old = world.lead("n1")
     world.severed = world.links(["n1"], ["n2"])
     world.go(0.5)
@@ -140,7 +143,7 @@ def no_silence_after_start(world):
 
 
 def lease_after_hand_over(world):
-    """The old leader hears nothing of the new one yet."""
+    """The old leader has not yet received a message from the new one."""
     old = world.lead("n1")
     world.go(0.1)
     old.do(old.node.membership.transfer_leadership, "n2")
@@ -151,7 +154,7 @@ def lease_after_hand_over(world):
 
 
 def ids_start_again(world):
-    """The answer to a read comes after the asking node has started anew and asks again."""
+    """The reply to a read arrives after the node has restarted and sent a new read."""
     world.lead("n1")
     world.go(0.1)
     asker = world.sites["n3"]
@@ -172,7 +175,7 @@ def ids_start_again(world):
 
 
 def own_list_only(world):
-    """Two nodes that the cluster has left behind ask each other; then one of them gets old messages."""
+    """Two nodes with an outdated configuration form a read quorum, then one gets old messages."""
     leader = world.lead("n3")
     world.held = {("n3", "n1")}
     join(world, leader, "n4")
@@ -205,7 +208,7 @@ def vote_counted_twice(world):
 
 
 def vote_not_written(world):
-    """Two candidates in one term, and the third node starts anew between their requests."""
+    """Two candidates in one term, and the third node restarts between their requests."""
     one, two, third = (world.sites[name] for name in ("n1", "n2", "n3"))
     for site in world.sites.values():
         site.node._SyncObj__raftElectionDeadline = 1e9
@@ -223,7 +226,7 @@ def vote_not_written(world):
 
 
 def old_term_acks(world):
-    """Five nodes. An answer from the first term reaches its leader in the third, when the log is another."""
+    """Five nodes. A reply from term 1 reaches its leader in term 3, after the log has changed."""
     first = world.lead("n1")
     world.severed = world.links(["n1", "n2"], ["n3", "n4", "n5"])
     world.held = {("n2", "n1")}
@@ -240,7 +243,7 @@ def old_term_acks(world):
     world.severed = world.links(["n1", "n5"], ["n2", "n4"])
     world.in_flight += late
     try:
-        world.put("n1")  # must not be answered: two of five have it
+        world.put("n1")  # must not be acknowledged: only two of five nodes have it
     except Stuck:
         return
     world.sites["n1"].crash(), world.sites["n5"].crash()
@@ -269,14 +272,14 @@ def two_changes_at_once(world):
 
 
 def change_before_settled(world):
-    """Four voters and a learner. Two leaders each begin a change that the other one does not know."""
+    """Four voters and a learner. Two leaders each begin a change that the other has not seen."""
     leader = world.lead("n1")
     join(world, leader, "n5")
     world.severed = world.links(["n1", "n5"], ["n2", "n3", "n4"])
     leader.do(leader.node.membership.change, "voter", "n5")
     world.go(0.05)
     second = world.sites["n2"]
-    for _ in range(60):  # n2 leads; n4 gives its vote, but no entry reaches it
+    for _ in range(60):  # n2 becomes the leader with n4's vote, but no entry reaches n4
         if second.node.is_leader:
             break
         second.node._SyncObj__raftElectionDeadline = 0
@@ -291,7 +294,7 @@ def change_before_settled(world):
 
 
 def depose(world):
-    """n1 is cut off with entries that will never count. Returns n2, which leads then."""
+    """Isolate n1 with entries that will never be committed. Return n2, the new leader."""
     old = world.lead("n1")
     world.go(0.1)
     world.severed = world.links(["n1"], ["n2", "n3"])
@@ -301,7 +304,7 @@ def depose(world):
 
 
 def commit_with_snapshot(world):
-    """A deposed leader has entries that will never count, and gets a snapshot."""
+    """A deposed leader with entries that will never be committed receives a snapshot."""
     new = depose(world)
     for _ in range(6):
         world.put("n2")
@@ -311,7 +314,7 @@ def commit_with_snapshot(world):
 
 
 def name_given_again(world):
-    """A node has come and gone; then the request to let it in arrives once more."""
+    """A node has joined and left, and then its join request arrives again."""
     leader = world.lead("n1")
     join(world, leader, "n4")
     leader.do(leader.node.membership.request_change, "remove", "n4", {})
@@ -321,7 +324,7 @@ def name_given_again(world):
 
 
 def removal_takes_the_majority(world):
-    """One of three is down, and somebody removes another one."""
+    """One of three nodes is down, and the removal of another is requested."""
     leader = world.lead("n1")
     world.sites["n2"].crash()
     world.go(0.5)
@@ -330,11 +333,14 @@ def removal_takes_the_majority(world):
     try:
         world.put("n1")
     except Stuck:
-        raise InvariantViolation("a removal took the majority") from None
+        raise InvariantViolation("a removal left the cluster without a majority") from None
 
 
 def vote_after_lost_disk(world):
-    """Two of three have a write. One loses its disk, the other one is down: the third must not lead."""
+    """Two of three nodes have a write.
+
+    One loses its disk and the other is down, so the third must not become the leader.
+    """
     world.lead("n1")
     world.severed = world.links(["n3"], ["n1", "n2"])
     world.put("n1")
@@ -346,7 +352,7 @@ def vote_after_lost_disk(world):
 
 
 def no_poll(world):
-    """A node that was cut off for long comes back: the leader must stay."""
+    """A node returns from a long partition. The leader must not change."""
     leader = world.lead("n1")
     world.go(0.1)
     world.severed = world.links(["n3"], ["n1", "n2"])
@@ -355,11 +361,11 @@ def no_poll(world):
     world.severed = set()
     world.go(0.1)
     if leader.node.raftCurrentTerm != term:
-        raise InvariantViolation("a node that came back ended a leadership")
+        raise InvariantViolation("a returning node deposed the leader")
 
 
 def waits_for_lost_tail(world):
-    """A deposed leader holds entries that will never count; a quorum read on another node meets them."""
+    """A quorum read on another node sees a deposed leader's uncommitted entries."""
     depose(world)
     world.go(0.1)
     world.severed = {("n1", "n2"), ("n2", "n1"), ("n3", "n2")}
@@ -367,11 +373,11 @@ def waits_for_lost_tail(world):
     world._read(world.sites["n3"], "quorum")
     world.go(0.1)
     if world.count["quorum reads"] == before:
-        raise InvariantViolation("a quorum read waits for entries that will never count")
+        raise InvariantViolation("a quorum read waits for entries that will never be committed")
 
 
 NODES = {"vote_counted_twice": 5, "old_term_acks": 5, "change_before_settled": 4}
-SCENES = {
+SCENARIOS = {
     name: value
     for name, value in list(globals().items())
     if getattr(value, "__module__", "") == __name__
@@ -380,13 +386,13 @@ SCENES = {
 }
 
 
-def play(name, planted):
-    """Why the scene breaks a promise; None: it keeps them all."""
-    site = world_with(name).site if planted else SimulatedNode
+def play(name, injected):
+    """Return the invariant violation of a scenario, or None if there is none."""
+    site = world_with(name).site if injected else SimulatedNode
     world = type("Stage", (Stage,), {"site": site})(NODES.get(name, 3), 1)
     world.begin()
     try:
-        SCENES[name](world)
+        SCENARIOS[name](world)
     except InvariantViolation as error:
         return str(error)
     except Stuck:

@@ -10,13 +10,13 @@ from collections.abc import Callable
 from velocity import Config
 from velocity.py.colonyos import ColonyOSAdapter
 
-EXECUTORS = 6  # "e0" and on, one for each thread
-CLOSED = 1 << 31  # of an acknowledgement: the process was closed, not assigned
+EXECUTORS = 6  # "e0", "e1", ...: one for each thread
+CLOSED = 1 << 31  # flag in an acknowledgement: the process was closed, not assigned
 THREAD_SHIFT = 24
 
 
 def assign(settings: str, acknowledge: Callable[[int], None]) -> None:
-    """Acknowledge each process that was assigned or closed: thread, and the number in its label."""
+    """Acknowledge each assigned or closed process with the thread and the number in its label."""
     adapter = ColonyOSAdapter(Config(**json.loads(settings)))
 
     def work(thread: int) -> None:

@@ -1,4 +1,4 @@
-"""ColonyOS's types for tests: what the specification says of each field, and values of any."""
+"""The fields of ColonyOS's types according to its specification, and strategies for them."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ TYPES = sorted(
     key=lambda each: each.__name__,
 )
 
-# Keys as colonyos.md lists them: ? is left out when empty; the letter says what the value is:
-# s text, i int, f float, b bool, t time, l list, d dict, a anything; a name is a type of ours,
-# * before it a list of such, % a dict of such.
+# Keys as colonyos.md lists them. A key with ? is omitted when empty. The letter is the type: s
+# string, i int, f float, b bool, t datetime, l list, d dict, a any. A name is one of the adapter's
+# types. The prefix * means a list of that type, and % a dict of it.
 FIELDS = {
     "Colony": "colonyid:s name:s",
     "User": "colonyname:s userid:s name:s email:s phone:s",
@@ -77,7 +77,7 @@ FIELDS = {
 
 
 def fields_of(name: str) -> list[tuple[str, str, bool]]:
-    """Of a type: key, kind, whether it is left out when empty."""
+    """Return (key, kind, omitted when empty) for each field of a type."""
     pairs = (field.rsplit(":", 1) for field in FIELDS[name].split())
     return [(key.rstrip("?"), kind, key.endswith("?")) for key, kind in pairs]
 
@@ -107,7 +107,7 @@ ANYTHING = st.recursive(
 
 
 def objects(cls: type, depth: int = 3) -> st.SearchStrategy:
-    """Objects of a type, with values of every kind in every field, to a depth."""
+    """Generate objects of a type, with arbitrary values in every field, nested up to `depth`."""
     hints = typing.get_type_hints(cls)
     fields = {each.name: _values(hints[each.name], depth) for each in dataclasses.fields(cls)}
     return st.builds(cls, **fields)

@@ -1,4 +1,4 @@
-"""Makers of ColonyOS's objects for tests: usual ones, of which each argument changes one thing."""
+"""Factories of typical ColonyOS objects. Each argument overrides one default."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from velocity.py.colonyos import (
     random_id,
 )
 
-COLONY, KIND = "dev", "python"  # a colony's name, a type of executors
+COLONY, KIND = "dev", "python"  # a colony name and an executor type
 
 
 def a_colony(name: str = COLONY, **fields: Any) -> Colony:
-    """A colony with an id of its own."""
+    """A colony with a random id."""
     return Colony(**{"colonyid": random_id(), "name": name, **fields})
 
 
@@ -43,7 +43,7 @@ def an_executor(name: str = "worker", colony: str = COLONY, **fields: Any) -> Ex
 def a_spec(
     colony: str = COLONY, kind: str = KIND, conditions: Any = None, **fields: Any
 ) -> FunctionSpec:
-    """A function that any executor of the colony may run. conditions: more of them, as a dict."""
+    """A function that any executor of the colony may run. `conditions` adds conditions."""
     wanted = Conditions(**{"colonyname": colony, "executortype": kind, **(conditions or {})})
     return FunctionSpec(**{"nodename": "task", "funcname": "run", "conditions": wanted, **fields})
 
@@ -51,5 +51,5 @@ def a_spec(
 def a_process(
     colony: str = COLONY, kind: str = KIND, conditions: Any = None, **fields: Any
 ) -> Process:
-    """A process of a_spec(...) that nobody has added yet."""
+    """A process for a_spec(...) that has not been added yet."""
     return Process.create(a_spec(colony, kind, conditions, **fields))

@@ -1,4 +1,4 @@
-"""A node of a cluster in a process of its own, whose executor takes processes until it is killed."""
+"""A cluster node in its own process, whose executor claims processes until it is killed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ COLONY, TYPE = "dev", "python"
 
 
 def claims(adapter, executor):
-    """The ids of the processes that an executor gets, until there is none."""
+    """Yield the ids of the processes assigned to an executor, until none is left."""
     while process := adapter.select_and_assign(COLONY, executor, executor, TYPE, ""):
         yield process.processid
 

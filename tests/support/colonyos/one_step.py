@@ -1,4 +1,4 @@
-"""What a method of the ColonyOS adapter changed, and that it did so in one batch of the engine."""
+"""Checks that a method of the ColonyOS adapter makes all its changes in one atomic batch."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from velocity.py.colonyos.storage.collections import LAYOUTS
 
 
 def changes_of_one_step(adapter: Any, call: Callable[[], Any]) -> dict[str, set[str]]:
-    """Run the call; the ids that it changed, by collection. All changes were of one batch."""
+    """Run the call, assert that it wrote one batch, and return the changed ids by collection."""
     db = adapter._data.db
-    adapter._data.sequence.next()  # reserves its block, which is a change of its own
+    adapter._data.sequence.next()  # reserves a block of numbers, which is a separate write
     with ExitStack() as stack:
         watches = {name: stack.enter_context(db[name].watch()) for name in LAYOUTS}
         call()

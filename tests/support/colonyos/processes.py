@@ -1,4 +1,4 @@
-"""Processes for tests of the adapter, and the adapter's arguments for an executor that fits all."""
+"""Processes for tests of the adapter, and the arguments of an executor that can run any."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ SIZES = (10**9, 2**60, 2**60, 127, 127, 127)  # cpu, memory, storage, nodes, pro
 
 
 def spec(colony: str = COLONY, type: str = TYPE, **fields: Any) -> FunctionSpec:
-    """A function spec; `conditions`: fields of its conditions, beside colony and type."""
+    """A function spec. `conditions` has condition fields other than the colony and the type."""
     conditions = Conditions(colonyname=colony, executortype=type, **fields.pop("conditions", {}))
     return FunctionSpec(conditions=conditions, **fields)
 

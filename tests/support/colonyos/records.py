@@ -1,4 +1,4 @@
-"""Documents of the ColonyOS adapter's collections, written past its methods."""
+"""Documents of the ColonyOS adapter's collections, written directly instead of by its methods."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def put_record(adapter: Any, collection: str, id: str, **fields: Any) -> None:
 
 
 def fill_colony(adapter: Any, colony: str, each: int = 3) -> None:
-    """Put some of everything under a colony's name."""
+    """Put documents that belong to a colony into every collection."""
     for name in (*REMOVED, *STAYS):
         for number in range(1 if name == "colonies" else each):
             id = f"{colony} {name} {number}"
@@ -47,7 +47,7 @@ def fill_colony(adapter: Any, colony: str, each: int = 3) -> None:
 
 
 def belongings(adapter: Any, colony: str) -> dict[str, set[str]]:
-    """The ids of all that is under a colony's name, by collection."""
+    """Return the ids of the documents that belong to a colony, by collection."""
     found = {}
     for name in (*REMOVED, *STAYS):
         filter = {_BELONGS_BY.get(name, "colonyname"): colony}

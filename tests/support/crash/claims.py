@@ -1,4 +1,4 @@
-"""What the files of an image say is on disk, held against what is: power loss may leave the one without the other."""
+"""Checks that the data which an image's files record as synced would survive a power loss."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from support.crash.disk import Image
 from velocity import CorruptionError
 from velocity._core.testing import storage
 
-LOG = 1  # kind of a segment whose frames are no copies: those of others were in log segments before
+LOG = 1  # the kind of segment with original frames; other kinds hold copies of such frames
 Walked = tuple[int, int, tuple[tuple[int, int, int, int], ...]]
 
 
 def check_claims(image: Image) -> None:
-    """Nothing that is or was in a file counts a frame as synced that is not whole in what is sure to survive."""
+    """Assert that every frame that any file version records as synced is completely durable."""
     claimed, where = max(_claims(image), default=(0, ""))
     for name, number in image.live.items():
         if not name.endswith(".seg"):
@@ -23,13 +23,13 @@ def check_claims(image: Image) -> None:
         kind, _, frames = _walk(versions[-1])
         for at, end, seq, _ in frames:
             if kind == LOG and seq <= claimed:
-                which = f"frame {seq} in {name} at {at}: synced, says {where} ({claimed})"
-                assert image.durable.get(name) == number, f"{which}; but the name is not"
-                assert versions[0][at:end] == versions[-1][at:end], f"{which}; but it is not"
+                which = f"frame {seq} in {name} at {at}: synced according to {where} ({claimed})"
+                assert image.durable.get(name) == number, f"{which}, but the name is not"
+                assert versions[0][at:end] == versions[-1][at:end], f"{which}, but it is not"
 
 
 def _claims(image: Image) -> Iterator[tuple[int, str]]:
-    """(sequence, place) for all that says that everything up to a sequence is on disk."""
+    """Yield (sequence number, source) for each claim that the log is durable up to that number."""
     names = [image.live, image.durable, *image.pending]
     files = {(name, n) for entries in names for name, n in entries.items() if n is not None}
     for name, number in files:
@@ -45,10 +45,10 @@ def _claims(image: Image) -> Iterator[tuple[int, str]]:
 
 @lru_cache(maxsize=1000)
 def _walk(data: bytes) -> Walked:
-    """Kind, watermark, and of each frame its place, end, sequence and durable sequence."""
+    """Return the kind, the watermark, and (offset, end, sequence, durable sequence) per frame."""
     try:
         header, frames, _, _ = storage.walk_segment(data)
-    except CorruptionError:  # its header is not there yet
+    except CorruptionError:  # its header is not written yet
         return 0, 0, ()
     ends = ((f["at"], f["at"] + f["length"], f["seq"], f["durable_seq"]) for f in frames)
     return header["kind"], header["durable_seq"], tuple(ends)

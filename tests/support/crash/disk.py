@@ -1,8 +1,9 @@
-"""A disk under one data directory: what its files hold now, and what of that is sure to survive power loss.
+"""A model of the disk under a data directory: its current contents, and the durable part of them.
 
-The engine shows each call on files before and after it (engine.file_watch). From that a Disk keeps for each file
-its contents since its last successful sync, and for the directory the entries as of its last sync and the changes
-since. Mapped files change without a call, so they are read again whenever something happens.
+The engine reports each file operation before and after it runs (engine.file_watch). For each file,
+a Disk keeps every version since the last successful sync. For the directory, it keeps the entries
+as of the last sync and the changes since. Mapped files change without a system call, so they are
+read again at every event.
 """
 
 from __future__ import annotations
@@ -21,19 +22,23 @@ UNCHANGING = ("read", "map")  # calls that change nothing
 
 @dataclass
 class File:
-    """One file, whatever its name. versions: contents since the last sync; [0] is durable, [-1] is now."""
+    """One file, regardless of its name.
+
+    `versions` has its contents since the last sync: the first is durable and the last is current.
+    """
 
     versions: list[bytes] = field(default_factory=lambda: [b""])
-    dropped: int = 0  # versions before those
-    mapped: bool = False  # may change without a call, as far as is known
+    dropped: int = 0  # the number of earlier versions
+    mapped: bool = False  # may change without a system call
 
 
 @dataclass(frozen=True)
 class Image:
-    """A disk at one moment.
+    """A snapshot of a disk.
 
-    contents: number of a file -> its contents since the last sync. live, durable: name -> number. pending: changes
-    of the directory since its sync, in order; each is {name: number, or None for gone}, done whole or not at all.
+    `contents` maps each file number to its contents since the last sync. `live` and `durable` map
+    names to file numbers. `pending` has the directory's changes since its last sync, in order. Each
+    change is atomic, and maps names to file numbers, or to None for a removal.
     """
 
     contents: dict[int, tuple[bytes, ...]]
@@ -42,12 +47,12 @@ class Image:
     pending: tuple[dict[str, int | None], ...]
 
     def files(self) -> dict[str, bytes]:
-        """What the operating system holds: what kill -9 leaves."""
+        """Return the files as the operating system has them, which is what kill -9 leaves."""
         return {name: self.contents[number][-1] for name, number in self.live.items()}
 
 
 def synced(files: dict[str, bytes]) -> Image:
-    """An image where all that is there is on disk."""
+    """Return an image in which all these files are durable."""
     names = {name: number for number, name in enumerate(sorted(files))}
     return Image({number: (files[name],) for name, number in names.items()}, names, names, ())
 
@@ -59,7 +64,11 @@ def write_files(directory: Path, files: dict[str, bytes]) -> None:
 
 
 class Disk:
-    """Watches one directory; several may be watched at once. on_call(point, name, done) is called after it looked."""
+    """Watches one directory.
+
+    Several disks can be active at once. on_call(point, name, done) is called after the model is
+    updated.
+    """
 
     def __init__(self, directory: Path, image: Image | None = None) -> None:
         self.directory = directory
@@ -70,8 +79,8 @@ class Disk:
         self._live = dict(image.live)
         self._durable = dict(image.durable)
         self._pending = list(image.pending)
-        self._pending_dropped = 0  # changes before those
-        # Syncs under way: how many versions or changes, of all that ever were, each covers.
+        self._pending_dropped = 0  # the number of earlier changes
+        # For each sync in progress: how many versions or changes it covers, counted from the start.
         self._begun: dict[tuple[int, str, str], int] = {}
         self._last: Image | None = None  # once it is no longer watched
         self._lock = threading.RLock()
@@ -86,7 +95,7 @@ class Disk:
             return Image(contents, live, durable, tuple(self._pending))
 
     def end(self) -> None:
-        """The image stays as it is: syncs are no longer shown, so nothing written after them may be seen."""
+        """Freeze the image. Syncs are no longer reported, so later writes must not appear in it."""
         with self._lock:
             self._last = self.image()
 
@@ -157,21 +166,21 @@ class Disk:
         apply_change(self._live, change)
 
     def _forget(self) -> None:
-        """Drop files that no name, now or after a crash, can bring back."""
+        """Drop files that no name refers to, either now or after a crash."""
         kept = {*self._live.values(), *self._durable.values()}
         kept.update(n for change in self._pending for n in change.values() if n is not None)
         for number in set(self._files) - kept:
             del self._files[number]
 
     def _look(self, called: str = "") -> None:
-        """Read what may have changed. A file that is being removed is read before it goes."""
+        """Read the files that may have changed. A file is read before it is removed."""
         for name, number in self._live.items():
             file = self._files[number]
             if file.mapped or name == called:
                 try:
                     data = (self.directory / name).read_bytes()
                 except FileNotFoundError:
-                    continue  # removed a moment ago: the end of that call is still to come
+                    continue  # just removed; the end of that call is not reported yet
                 if data != file.versions[-1]:
                     file.versions.append(data)
 
@@ -186,14 +195,14 @@ def apply_change(names: dict[str, int], change: dict[str, int | None]) -> None:
 
 @contextmanager
 def watched(disk: Disk) -> Iterator[Disk]:
-    """Show the disk the engine's calls on files below its directory, until its end."""
+    """Report the engine's file operations in the disk's directory to the disk, during the block."""
     root = str(disk.directory)
     before = engine_watcher[0]
 
     def watcher(point: str, path: str, to: str | None, done: bool, error: int) -> None:
         if path == root or os.path.dirname(path) == root:
             disk.called(point, path, to, done, error)
-        elif path == os.path.dirname(root) and done and error:  # its name is synced there
+        elif path == os.path.dirname(root) and done and error:  # the parent's sync
             disk.errors.append((point, path, error))
         elif before is not None:
             before(point, path, to, done, error)

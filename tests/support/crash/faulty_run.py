@@ -1,4 +1,7 @@
-"""A run on a disk where one call fails: what is refused is not applied, health says so, reads go on."""
+"""A run in which a system call fails.
+
+Rejected writes are not applied, health() reports the failure, and reads continue.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,11 @@ from velocity._core import engine
 
 @dataclass(frozen=True)
 class Fault:
-    """Call number `after` to a point of fileio.h fails. lasting: "once", to the end of the "step", or until "reopened"."""
+    """Call number `after` to a fault point of fileio.h fails.
+
+    `lasting` is "once", "step" (until the end of the step) or "reopened" (until the database is
+    reopened).
+    """
 
     point: str
     error: int
@@ -24,13 +31,13 @@ class Fault:
     after: int = 0
 
     def __str__(self) -> str:
-        short = " after a half" if self.short else ""
+        short = " after a partial transfer" if self.short else ""
         name = errno.errorcode[self.error]
         return f"call {self.after} to {self.point} fails with {name}{short} ({self.lasting})"
 
 
 class FaultyRun(Run):
-    """Steps go on after a failure; after one that is latched the database is closed and opened again."""
+    """Continues after a failure. If the database enters the failed state, it is reopened."""
 
     def __init__(self, root: Path, mode: str, sync: bool, seed: str, fault: Fault) -> None:
         self._fault = fault
@@ -76,7 +83,7 @@ class FaultyRun(Run):
             return super().contents()
 
     def _interleave(self, point: str, name: str, done: bool) -> None:
-        """Not on a full disk: there a write waits for the compaction, which waits for it here."""
+        """Skipped on a full disk, where the write and the compaction would wait for each other."""
         if self._fault.error != errno.ENOSPC:
             super()._interleave(point, name, done)
 
@@ -89,7 +96,7 @@ class FaultyRun(Run):
         if super()._step(models, call):
             return True
         self._check_failure(self.states[-2])
-        if not self._latched:  # refused for good; else the disk may have it or not
+        if not self._latched:  # definitely not applied; in the failed state it may be on disk
             self.states.pop()
         return False
 
@@ -98,7 +105,7 @@ class FaultyRun(Run):
         done = super().step_flush()
         if not done:
             self._check_failure(self.states[-1])
-            # What keeps the manifest from being stored for a while latches nothing.
+            # A transient failure to store the manifest does not cause the failed state.
             assert self._latched or self._fault.error in (errno.ENOSPC, errno.EMFILE)
         return done
 
@@ -111,12 +118,12 @@ class FaultyRun(Run):
 
     def _check_failure(self, state: State) -> None:
         health = self.db.health()
-        # An expired document that was removed since tells that all is well again.
+        # The removal of an expired document is a successful write, which clears the error.
         if self._fault.point != "read" and self.db.stats().sequence == self._sequence:
-            assert not health.ok, "health does not tell"
+            assert not health.ok, "health() does not report the failure"
         self._latched = "until reopened" in health.checks["log"]
         found = self.contents()
-        assert found == state, f"applied though refused: {differences(found, state)}"
+        assert found == state, f"a rejected write was applied: {differences(found, state)}"
 
     def settle(self) -> None:
         super().settle()
@@ -124,7 +131,7 @@ class FaultyRun(Run):
             self._relaunch()
 
     def _relaunch(self) -> None:
-        """Nothing is written any more, and no later sync says that all is well; what reopening finds is on disk."""
+        """Check that the failed state rejects every write and survives a sync, then reopen."""
         engine.fault_clear()
         calls = [self.db.flush, self.db.compact, lambda: self.db.create_collection("refused")]
         for name in self.states[self.acknowledged]:

@@ -1,4 +1,4 @@
-"""The files of a data directory: images as a crash would leave them, and damage done to them."""
+"""The files of a data directory: copies as a crash would leave them, and ways to corrupt them."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from support.waiting import attempts
 
 
 def image(source: Path, target: Path) -> Path:
-    """Copy a data directory that may be open: what the operating system has is what kill -9 would leave.
+    """Copy a data directory that may be open. The copy is what kill -9 would leave.
 
-    Copied again when the background changed the directory meanwhile: a kill leaves one moment, not two.
+    If a background thread changes the directory during the copy, the copy is repeated, because a
+    kill leaves the state of a single instant.
     """
     for _ in attempts(lambda: f"{source} keeps changing"):
         before = _state(source)
@@ -27,7 +28,7 @@ def image(source: Path, target: Path) -> Path:
 
 
 def _state(directory: Path) -> dict[str, bytes | None]:
-    """Names of files, and what the manifest says."""
+    """Return the file names, and the contents of the manifest."""
     names = sorted(
         path.name for path in directory.iterdir() if path.is_file() and path.name != "LOCK"
     )
@@ -35,7 +36,7 @@ def _state(directory: Path) -> dict[str, bytes | None]:
 
 
 def state(directory):
-    """What a write, a new file or a removed one would change."""
+    """Return a value that changes with any write, new file or removed file."""
     found = {}
     for path in [directory, *sorted(directory.iterdir())]:
         at = path.stat()
@@ -49,7 +50,7 @@ def segments(directory: Path) -> list[Path]:
 
 
 def used_size(path: Path) -> int:
-    """Bytes up to the last one that is not zero, rounded up to 8: segments are allocated ahead."""
+    """Return the size without trailing zeros (preallocated space), rounded up to 8 bytes."""
     return (len(path.read_bytes().rstrip(b"\0")) + 7) // 8 * 8
 
 

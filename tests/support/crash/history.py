@@ -1,4 +1,4 @@
-"""A history of writes made from a seed: the child that is killed and the parent that checks make the same one."""
+"""A history of writes generated from a seed, identically in the killed child and its parent."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Op = tuple[str, str, str, dict[str, Any] | None]  # verb, collection, id, fields
 
 
 class History:
-    """Steps 0, 1, 2, … Each is one write: a single operation or a batch. `models` is what is there after them."""
+    """Steps 0, 1, 2, …, each a single operation or a batch. `models` has the resulting state."""
 
     def __init__(
         self, seed: object, collections: tuple[str, ...] = ("one", "two"), ids: int = 40
@@ -23,7 +23,7 @@ class History:
         self.steps = 0
 
     def step(self) -> list[Op]:
-        """Make the next step: its operations, one for a single write."""
+        """Generate the next step and return its operations."""
         chance = self._random.random()
         count = 1 if chance < 0.8 else self._random.randrange(2, 9)
         ops = [self._operation() for _ in range(count)]
@@ -41,7 +41,8 @@ class History:
             "data": self._random.randbytes(self._random.choice((0, 9, 90, 900, 4000))),
         }
         present = id in model.documents
-        # Deletes and overwrites are as common as anything: garbage and tombstones are what recovery meets.
+        # Deletes and overwrites are frequent, so that recovery has to handle garbage and
+        # tombstones.
         verb = self._random.choice(
             ("put", "update", "replace", "delete", "delete") if present else ("put", "insert")
         )
@@ -53,7 +54,7 @@ class History:
         return {name: model.contents() for name, model in self.models.items()}
 
     def find(self, contents: dict, least: int, most: int) -> int:
-        """The highest number of steps, least to most, after which exactly these are the contents."""
+        """Return the highest step count from `least` to `most` that results in these contents."""
         found = None
         assert self.steps == 0, "only a new history can be searched"
         while True:
@@ -62,12 +63,14 @@ class History:
             if self.steps == most:
                 break
             self.step()
-        assert found is not None, f"what is there is no state between step {least} and step {most}"
+        assert found is not None, (
+            f"the contents match no state between step {least} and step {most}"
+        )
         return found
 
 
 def perform(db, ops: list[Op]) -> None:
-    """Make one step in a database."""
+    """Apply one step to a database."""
     from velocity import BatchOperation
 
     if len(ops) > 1:

@@ -1,4 +1,4 @@
-"""A database in whose log stand documents that no encoder wrote, under checksums that are right."""
+"""A database whose log has malformed documents with valid checksums."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from support.crash.files import image, segments
 from velocity import Collection
 from velocity._core.testing import storage
 
-UNKNOWN = 0xFFFFFFFF  # lag of a frame that claims nothing
+UNKNOWN = 0xFFFFFFFF  # the lag of a frame that makes no durability claim
 
 
 class HostileLog:
-    """The files of a database with these names of fields, to which bodies are added behind its back."""
+    """The files of a database with these field names, to whose log bodies are added directly."""
 
     def __init__(self, directory: Path, names: Iterable[str]) -> None:
         self._directory = directory
@@ -35,7 +35,7 @@ class HostileLog:
 
     @contextmanager
     def open(self, bodies: Iterable[bytes], mode: str = "persistent") -> Iterator[Collection]:
-        """The collection, with a document of each body: d0, d1, ..."""
+        """Yield the collection, with one document for each body: d0, d1, ..."""
         seq, _, [(_, collection, _)] = self._put
         puts = [
             (

@@ -1,6 +1,7 @@
-"""A schema and indexes of the collections in crash runs, and what must hold of them whatever was lost.
+"""The schema and indexes of the collections in crash runs, and their invariants after a crash.
 
-Definitions are on disk when they are acknowledged, in every mode; entries are made from what documents are there.
+Definitions are durable once acknowledged, in every mode. Index entries must match the documents
+that survived.
 """
 
 from __future__ import annotations
@@ -25,18 +26,21 @@ MADE = "made after the crash"
 
 
 def key_of(id: str) -> str:
-    """A value that no other document has, and that each has before and after it was deleted."""
+    """Return a value that is unique to this id, and the same if the document is recreated."""
     return f"key of {id}"
 
 
 def check_indexes(db: velocity.VelocityDB, wanted: Iterable[tuple[str, str]] = ()) -> None:
-    """Every index agrees with the documents; those wanted, (collection, index), are there if the collection is."""
+    """Assert that every index matches the documents.
+
+    Each (collection, index) in `wanted` must exist if its collection does.
+    """
     names = db.list_collections()
     found = {(name, info.name) for name in names for info in db[name].indexes}
     missing = [
         (name, index) for name, index in wanted if name in names and (name, index) not in found
     ]
-    assert not missing, f"indexes that are gone: {missing}"
+    assert not missing, f"missing indexes: {missing}"
     # A database that is read-only after a failure cannot remove what has expired since.
     tidy = "until reopened" not in db.health().checks["log"]
     for name in names:
@@ -67,7 +71,7 @@ def _check_collection(collection: velocity.Collection, tidy: bool) -> None:
 
 
 def check_refused(db: velocity.VelocityDB) -> None:
-    """What a schema and its unique index refuse after the crash, too."""
+    """Assert that the schema and its unique index are still enforced after the crash."""
     for name in db.list_collections():
         collection = db[name]
         if collection.schema is None:

@@ -1,4 +1,4 @@
-"""What power loss may leave of a disk: the unsynced part kept, dropped, torn, reordered, cut or zero-extended."""
+"""Simulates power loss: unsynced data is kept, dropped, torn, reordered, truncated or zeroed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SIZES = ("kept", "kept", "dropped", "largest", "between")
 
 
 def power_loss(image: Image, chance: random.Random) -> tuple[dict[str, bytes], str]:
-    """One state of the files that the disk may be in, and what became of the unsynced part."""
+    """Return one possible state of the files, and a description of the fate of unsynced data."""
     entries = chance.choice(ENTRIES)
     data, size = (chance.choice(DATA), chance.choice(SIZES)) if chance.random() < 0.7 else ("", "")
     names = dict(image.durable)
@@ -32,7 +32,7 @@ def power_loss(image: Image, chance: random.Random) -> tuple[dict[str, bytes], s
 
 
 def _surviving(pending, entries: str, chance: random.Random):
-    """Changes of the directory that reached the disk. "any": no order is assumed between them."""
+    """Return the directory changes that reached the disk. "any" assumes no order between them."""
     if entries == "any":
         return [change for change in pending if chance.random() < 0.5]
     count = {"none": 0, "all": len(pending)}.get(entries, chance.randint(0, len(pending)))
@@ -52,7 +52,7 @@ def _size(versions: tuple[bytes, ...], how: str, chance: random.Random) -> int:
 
 
 def _data(versions: tuple[bytes, ...], how: str, size: int, chance: random.Random) -> bytes:
-    """Every sector from one of the versions, as zeros where that had none."""
+    """Take each sector from one of the versions, with zeros beyond that version's end."""
     old, new = versions[0], versions[-1]
     if len(versions) == 1 or how == "dropped":
         return _fit(old, size)
@@ -69,11 +69,11 @@ def _data(versions: tuple[bytes, ...], how: str, size: int, chance: random.Rando
         return _fit(_fit(old, cut * SECTOR) + _fit(new, size)[cut * SECTOR :], size)
     if how == "inside a sector":
         place = cut * SECTOR + chance.randrange(SECTOR)
-        if chance.random() < 0.5:  # near the first byte that is not the same
+        if chance.random() < 0.5:  # near the first byte that differs
             place = first * SECTOR + chance.randrange(SECTOR)
         before, after = (new, old) if chance.random() < 0.5 else (old, new)
         return _fit(_fit(before, place) + _fit(after, size)[place:], size)
-    # Torn. Rarely lost ones are the hard case, for what follows them is whole.
+    # Torn. A few lost sectors are the hard case, because the data after them is intact.
     lost = chance.choice((0.1, 0.5, 0.9))
     from_old = [chance.random() < lost for _ in range(sectors)]
     others = versions if chance.random() < 0.2 else (new,)

@@ -1,7 +1,7 @@
-"""A made-up life of one database on a watched disk: writes, flushes, compaction, collections, expiry, reopening.
+"""A random workload on a watched disk: writes, flushes, compaction, DDL, expiry and reopening.
 
-A run is made from a seed. Each of its steps changes what must be there; `states` has what is there after each.
-`points` are moments at which the power may fail, each with the steps that must and may have survived.
+A run is generated from a seed. `states` has the expected contents after each step. `points` are the
+instants at which the power may fail, each with the steps that must and may have survived.
 """
 
 from __future__ import annotations
@@ -24,33 +24,37 @@ from support.waiting import eventually
 
 State = dict[str, dict[str, tuple[int, dict]]]  # collection -> id -> (version, fields)
 
-# Deletes and overwrites are as common as anything: garbage and tombstones are what recovery meets.
+# Deletes and overwrites are frequent, so that recovery has to handle garbage and tombstones.
 STEPS = {
     "write": 60, "flush": 5, "compact": 5, "create": 3, "drop": 2, "expire": 3, "reopen": 3, "kill": 2, "index": 3,
 }  # fmt: skip
 SIZES = (0, 9, 90, 400, 900, 4000)  # bytes of data in a document; segments have 16 KiB
 IDS = 25
-INTERLEAVED = 0.3  # chance of a write in each moment of a compaction where one can be
+INTERLEAVED = 0.3  # probability of a write at each point of a compaction that allows one
 
 
 @dataclass(frozen=True)
 class Point:
-    """A moment: the disk, and the states of which power loss leaves one, and a kill one from killed on."""
+    """The disk at one instant.
+
+    A power loss leaves one of `states`, and a kill one of `states[killed:]`.
+    """
 
     image: Image
     states: tuple[State, ...]
     killed: int
     label: str
-    indexes: frozenset[tuple[str, str]] = (
-        frozenset()
-    )  # (collection, index): there if the collection is
+    # Each (collection, index) must exist if the collection does.
+    indexes: frozenset[tuple[str, str]] = frozenset()
 
 
 class Run:
     def __init__(
         self, root: Path, mode: str, sync: bool, seed: str, background: bool = False
     ) -> None:
-        """background: the flusher syncs all the time, so that a seed gives the same steps but not the same points."""
+        """With `background` the flusher syncs constantly, so a seed fixes the steps but not the
+        points.
+        """
         self._chance = random.Random(f"run {seed}")
         self._root = root
         self._directories = 0
@@ -69,10 +73,10 @@ class Run:
         self._begin_disk(None)
         self.db = self._open()
 
-    # --- the life -------------------------------------------------------------------------------
+    # --- the steps ------------------------------------------------------------------------------
 
     def live(self, steps: int) -> None:
-        """Make this many steps and close."""
+        """Run this many steps and close the database."""
         for name in ("one", "two"):
             self._create(name)
         for _ in range(steps):
@@ -85,11 +89,11 @@ class Run:
         self.record("closed")
 
     def settle(self) -> None:
-        """Between two steps."""
+        """Called between two steps."""
         self.record("between steps")
 
     def end(self) -> None:
-        """Also after a failure: give back files and threads."""
+        """Release files and threads, also after a failure."""
         self._stack.close()
         with suppress(velocity.StorageError):
             self.db.close()
@@ -118,7 +122,7 @@ class Run:
         return {"step": step, "key": key_of(id), "kind": step % 3}
 
     def step_expire(self) -> None:
-        """A document that expires, or one that will not for long. What has expired is in no state."""
+        """Put a document with a very short or a very long TTL. No state has expired documents."""
         name = self._chance.choice(sorted(self.states[-1]))
         id, models = f"id{self._chance.randrange(IDS)}", self._models()
         fields = self._fields(id)
@@ -159,7 +163,7 @@ class Run:
                 self.indexes.add((name, OF_SCHEMA))
 
     def step_index(self) -> None:
-        """Make an index, or drop it."""
+        """Create an index, or drop it."""
         name = self._chance.choice(sorted(self.states[-1]))
         index = self._chance.choice(list(LATE))
         if (name, index) in self.indexes:
@@ -188,7 +192,7 @@ class Run:
             self.durable = self.acknowledged
 
     def step_kill(self) -> None:
-        """SIGKILL, as far as the files can tell: another engine goes on with what the system holds of them."""
+        """Simulate SIGKILL: a new engine opens the files as the operating system has them."""
         killed = self.db
         self._stack.close()
         with suppress(velocity.StorageError):
@@ -197,7 +201,7 @@ class Run:
         self.reopen(self._kill_least())
 
     def reopen(self, least: int | None = None) -> None:
-        """What is there when it opens is the truth from then on, and is on disk."""
+        """Reopen the database. Its recovered contents become the expected, durable state."""
         self.db = self._open()
         least = self.durable if least is None else least
         at = least + find(self.contents(), self.states[least:])
@@ -218,7 +222,7 @@ class Run:
         return models
 
     def _step(self, models: dict[str, Model], call) -> bool:
-        """Make one step that leads to what the models say. Whether it was made."""
+        """Run a step whose expected result is `models`. Return whether it succeeded."""
         self.states.append({name: dict(model.documents) for name, model in models.items()})
         if not self._attempt(call):
             return False
@@ -258,14 +262,14 @@ class Run:
             self._interleave(point, name, done)
 
     def _interleave(self, point: str, name: str, done: bool) -> None:
-        """Write in the middle of a compaction: where it reads segments, and at each call on the one that it makes.
+        """Write during a compaction: when it reads a segment, and at each call on its output file.
 
-        There it holds no lock that a write takes, as it does where it reads runs.
+        At these points it holds no lock that a write needs, unlike when it reads runs.
         """
         if not self._output and point == "open" and done and name.endswith(".seg"):
             self._output = name
         if (point == "read" and name.endswith(".seg")) or name == self._output:
-            self._compacting = False  # what happens in the write does not nest
+            self._compacting = False  # prevents recursion from the write's own file operations
             if self._chance.random() < INTERLEAVED:
                 self.step_write()
             self._compacting = True
@@ -274,7 +278,7 @@ class Run:
         return self.acknowledged if self.mode == "persistent" or self._sync else self.durable
 
     def record(self, label: str) -> None:
-        # In this order: what a background thread does meanwhile only makes the claim weaker.
+        # In this order, concurrent work of a background thread can only weaken the claim.
         durable, least = self.durable, self._kill_least()
         image = self._disk.image()
         states, indexes = tuple(self.states[durable:]), frozenset(self.indexes)
@@ -284,23 +288,23 @@ class Run:
 
 
 def find(found: State, states: Sequence[State]) -> int:
-    """Which of the states this is, the latest when several are equal."""
+    """Return the index of the latest state that equals `found`."""
     for at in reversed(range(len(states))):
         if states[at] == found:
             return at
     raise AssertionError(
-        f"what is there is none of {len(states)} states; "
-        f"beside the first: {differences(found, states[0])}, the last: {differences(found, states[-1])}"
+        f"the contents match none of {len(states)} states; "
+        f"differences from the first: {differences(found, states[0])}, from the last: {differences(found, states[-1])}"
     )
 
 
 def differences(found: State, wanted: State) -> list[str]:
-    """Where two states differ: the first few places."""
+    """Describe the first few differences between two states."""
     places = []
     for name in sorted(found.keys() | wanted.keys()):
         have, want = found.get(name), wanted.get(name)
         if have is None or want is None:
-            places.append(f"{name}: {'there' if want is None else 'missing'}")
+            places.append(f"{name}: {'unexpected' if want is None else 'missing'}")
             continue
         for id in sorted(have.keys() | want.keys()):
             if have.get(id) != want.get(id):

@@ -1,4 +1,4 @@
-"""What the file RUNS says of the runs (docs/internals/formats.md)."""
+"""Parses the run manifest, the file RUNS (docs/internals/formats.md)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Run(NamedTuple):
 
 
 def listed(directory, family):
-    """The runs of a family, the oldest first."""
+    """Return the runs of a run group, oldest first."""
     data = (directory / "RUNS").read_bytes()
     (count,) = struct.unpack_from("<I", data, 52)
     items = struct.iter_unpack("<Q8xQII4xI", data[64 : 64 + 40 * count])

@@ -1,4 +1,4 @@
-"""What every directory that a crash left must do: open, hold a state of its history, verify, and take writes."""
+"""Checks a directory after a crash: it must open, hold a past state, verify and accept writes."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from support.crash.power_loss import power_loss
 from support.crash.run import Run, State, differences, find
 from support.store import contents
 
-NESTED = 0.15  # part of the crash states whose recovery is interrupted by another power loss
-KILLED = 0.1  # part of the crash states that a kill leaves: all that was written is there
+NESTED = 0.15  # fraction of crash states whose recovery is interrupted by another power loss
+KILLED = 0.1  # fraction of crash states left by a kill, which loses no written data
 AFTER = "written after the crash"
 
 
 def check_points(run: Run, where: str) -> None:
-    """At no moment of a run does a file promise more than is on disk."""
+    """Assert that at no point of a run a file claims more durable data than there is."""
     for number, point in enumerate(run.points):
         try:
             check_claims(point.image)
@@ -31,9 +31,9 @@ def check_points(run: Run, where: str) -> None:
 
 
 def crash_and_check(run: Run, root: Path, chance: random.Random, where: str) -> None:
-    """Make one crash state of a run and check it."""
+    """Generate one crash state of a run and check it."""
     numbers = range(len(run.points))
-    if chance.random() < 0.3:  # where the order of changes of the directory matters
+    if chance.random() < 0.3:  # prefer points at which the order of directory changes matters
         numbers = [n for n in numbers if len(run.points[n].image.pending) > 1] or numbers
     number = chance.choice(numbers)
     point = run.points[number]
@@ -58,7 +58,7 @@ def check(
     chance: random.Random,
     depth: int,
 ) -> None:
-    """The directory opens in any durable mode and holds one of the allowed states, and goes on from there."""
+    """Assert that the directory opens in a durable mode with an allowed state, and stays usable."""
     directory = root / "crashed"
     shutil.rmtree(directory, ignore_errors=True)
     write_files(directory, files)
@@ -88,7 +88,7 @@ def check(
 
 
 def _check_interrupted(directory, files, allowed, indexes, root, chance, depth) -> None:
-    """Power loss while it opens, takes a write or closes. What was served once stays."""
+    """Lose power during open, a write or close. A state that was once visible must survive."""
     disk = Disk(directory, synced(files))
     states, least, points = list(allowed), 0, []
 
@@ -132,20 +132,20 @@ def _contents(db: velocity.VelocityDB) -> State:
 
 
 def _after(state: State, name: str) -> State:
-    """What is there after one more write, to this collection."""
+    """Return the state after one more write to this collection."""
     documents = state.get(name, {})
     version = documents.get("id0", (0,))[0] + 1
     return state | {name: documents | {"id0": (version, {"step": AFTER, AFTER: len(documents)})}}
 
 
 def _write(db: velocity.VelocityDB, state: State, name: str) -> None:
-    """The write that leads to a state of _after."""
+    """Perform the write that leads to the state returned by _after."""
     version, fields = state[name]["id0"]
     assert db.create_collection(name, if_not_exists=True).put("id0", fields) == version
 
 
 def _check_files(directory: Path) -> None:
-    """Nothing is left over that no opening will ever remove."""
+    """Assert that no stray file is left after the directory was opened."""
     names = {path.name for path in directory.iterdir()} - {"LOCK", "MANIFEST", "RUNS", "SESSIONS"}
     others = {name for name in names if not name.endswith((".seg", ".run"))}
     assert not others, f"left over: {sorted(others)}"

@@ -1,1 +1,1 @@
-"""Workers that share a directory while its owner fails, and the audit of what they were told."""
+"""Workers that share a directory while its owner fails, and an audit of their outcomes."""

@@ -25,7 +25,7 @@ def increment(db, token):
 
 
 def put(db, token):
-    """The core answers these two, through shared memory."""
+    """The fast path serves these two calls, through shared memory."""
     version = db["puts"].put(token, {"token": token})
     assert (version, db["puts"][token]["token"]) == (1, token)
 

@@ -1,4 +1,4 @@
-"""The database as a plain dict: what every implementation of api.md's verbs must do to one collection."""
+"""A reference model of one collection as a dict, with the semantics that every backend must have."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class Model:
         return True, self.fields(id), self.version(id)
 
     def apply(self, op: tuple) -> None:
-        """One (verb, id, fields) of a batch; delete of an absent id is fine."""
+        """Apply one (verb, id, fields) of a batch. Deleting a missing id is not an error."""
         verb, id, fields = op
         if verb == "delete":
             self.delete(id)
@@ -81,7 +81,7 @@ class Model:
             getattr(self, verb)(id, fields)
 
     def batch(self, ops) -> None:
-        """All or nothing."""
+        """Apply the operations atomically."""
         before = dict(self.documents)
         try:
             for op in ops:

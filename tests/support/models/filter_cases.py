@@ -1,5 +1,7 @@
-"""Documents and filters at random that have much to do with each other: few names, and per case few
-values, from which both are made. A seed makes the same case again."""
+"""Random documents and filters that often match each other.
+
+Both are built from a few names and a small pool of values per case. A seed reproduces its case.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ NAMES = ["a", "b", "0", "1"]
 PATTERNS = ["x", "^x", "y$", "^x.*", "[xX]", "^y", "x|é", "x+y?", "", ".", "^$", "^[^x]*$"]
 OPTIONS = ["", "i", "m", "s", "im", "x"]
 TYPES = ["null", "bool", "int", "double", "number", "string", "object", "array", "binData", "date"]
-LONG_NAME = "n" * 300  # too long for a number: it stands in each document
+LONG_NAME = "n" * 300  # too long for the name dictionary, so each document stores it inline
 
 
 class Cases:

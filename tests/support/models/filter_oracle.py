@@ -1,7 +1,7 @@
-"""Filters evaluated the plain way, on Python values: what the compiled ones are held against.
+"""A reference implementation of filters on Python values, to test the compiled filters against.
 
-Written from MongoDB's documentation of its query operators, not from the core: it knows nothing of
-encodings. No care for speed, none for errors: filters are taken to be valid.
+It is written from MongoDB's documentation of the query operators, independently of the core and its
+encodings. It is not optimized, and assumes that filters are valid.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ _TYPES = {
 
 
 def value_class(value):
-    """Where a type stands in the order of types."""
+    """Return the rank of a value's type in the sort order."""
     if value is None or value is MISSING:
         return 0
     return next(number for kind, number in _CLASSES if isinstance(value, kind))
 
 
 def order(a, b):
-    """-1, 0 or 1: two values in the one order of all values."""
+    """Compare two values in the total order of all values. Returns -1, 0 or 1."""
     if value_class(a) != value_class(b):
         return -1 if value_class(a) < value_class(b) else 1
     if value_class(a) == 0:
@@ -70,7 +70,7 @@ def order(a, b):
 
 
 def places(value, parts):
-    """What a path leads to, each with whether the last part was a position in a list."""
+    """Return the values at a path, each with whether the last part was a list index."""
     if not parts:
         return [(value, False)]
     if isinstance(value, dict):
@@ -111,7 +111,7 @@ def is_pattern(value):
 
 
 def equals_or_fits(value, wanted):
-    """Equality, or the pattern that stands in its place."""
+    """Compare for equality, or match if `wanted` is a pattern."""
     if isinstance(wanted, dict) and "$regex" in wanted:
         wanted = pattern_of(wanted["$regex"], wanted.get("$options", ""))
     if isinstance(wanted, re.Pattern):
@@ -132,7 +132,7 @@ def has_remainder(value, divisor, remainder):
 
 
 def one_value(op, value, argument, operators):
-    """An operator on one value; no list is looked into."""
+    """Evaluate an operator on one value, without descending into lists."""
     if op == "$eq":
         return order(value, argument) == 0
     if op in ("$gt", "$gte", "$lt", "$lte"):
@@ -162,14 +162,16 @@ def element_matches(element, condition):
         return conditions_hold(
             condition, lambda op, argument, operators: one_value(op, element, argument, operators)
         )
-    if isinstance(element, list):  # its positions are the names of its fields
+    if isinstance(element, list):  # its indexes act as field names
         element = {str(at): item for at, item in enumerate(element)}
     return isinstance(element, dict) and matches(element, condition)
 
 
 def conditions_hold(operators, test):
-    """All operators of one object; test says of one that is not composed of others, given those
-    beside it."""
+    """Evaluate all operators of one object.
+
+    `test` evaluates a primitive operator, given its sibling operators.
+    """
     for op, argument in operators.items():
         if op == "$options":
             continue

@@ -1,6 +1,6 @@
-"""A machine of steps on one indexed collection, each of them made in plain documents as well.
+"""A state machine that applies each step to an indexed collection and to plain documents.
 
-What is refused and what is not, and what each index holds, must follow from the plain documents alone.
+The plain documents alone determine which writes are rejected and what each index contains.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from support.store import Store, contents
 from support.waiting import eventually
 from velocity import SchemaError, StorageError, UniqueError
 
-# Few values, so that keys are shared, and of every kind that an index treats in its own way.
+# Few values, so that keys collide, but of every type that an index treats specially.
 scalars = st.sampled_from([None, 0, 1, 1.0, -0.5, "", "a", "a\0", True, b"a"])
 values = st.one_of(
     scalars,
@@ -56,7 +56,7 @@ pairs = st.lists(st.tuples(ids, documents), min_size=1, max_size=6)
 
 
 class Refused(Exception):
-    """What the database answers with SchemaError or UniqueError."""
+    """The database must raise SchemaError or UniqueError."""
 
 
 class IndexMachine(RuleBasedStateMachine):
@@ -83,12 +83,12 @@ class IndexMachine(RuleBasedStateMachine):
     # --- the plain documents ------------------------------------------------------------------------
 
     def inside(self, documents, name):
-        """Those that an index is to hold."""
+        """Return the documents that an index must contain."""
         where = self.indexes[name][2]
         return {id: d for id, d in documents.items() if matches(d, where or {})}
 
     def check_fits(self, documents):
-        """Refused when a document does not fit an index."""
+        """Raise Refused if a document violates an index."""
         for name, (index_fields, unique, _) in self.indexes.items():
             holders = {}
             for id, document in self.inside(documents, name).items():
@@ -100,7 +100,7 @@ class IndexMachine(RuleBasedStateMachine):
                     raise Refused
 
     def after(self, steps):
-        """The documents after steps of (id, document or None); Refused as the database must."""
+        """Return the documents after steps of (id, document or None), or raise Refused."""
         documents = dict(self.documents)
         for id, document in steps:
             if document is None:
@@ -111,7 +111,7 @@ class IndexMachine(RuleBasedStateMachine):
         return documents
 
     def alike(self, change, steps):
-        """`change` makes all of these steps, or is refused. Whether it made them."""
+        """Check that `change` applies all these steps or is rejected. Return whether it applied."""
         try:
             documents = self.after(steps)
         except Refused:
@@ -154,7 +154,7 @@ class IndexMachine(RuleBasedStateMachine):
 
     @rule(expiring=pairs, pairs=pairs, deleted=st.lists(ids, max_size=2))
     def write_over_expired(self, expiring, pairs, deleted):
-        """What has expired holds nothing, whether it has been removed by then or not."""
+        """An expired document owns no unique key, whether or not it has been removed yet."""
         for id, document in expiring:
             self.expire(id, document)
         self.batch(pairs, deleted)
@@ -167,7 +167,7 @@ class IndexMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.sync)
     @rule(pairs=pairs, deleted=st.lists(ids, max_size=3))
     def a_sync_that_fails(self, pairs, deleted):
-        """The write is taken back; when it is opened again the disk has it or not."""
+        """The write is rolled back. After reopening, it is either present or absent."""
         try:
             documents = self.after([(id, None) for id in deleted] + pairs)
         except Refused:
@@ -206,7 +206,7 @@ class IndexMachine(RuleBasedStateMachine):
             self.collection.create_index(fields, unique, where=where, name=name)
 
     def blind(self, fields, unique, where):
-        """Whether a unique index over what is there now could not see all duplicates."""
+        """Whether a unique index built on the current documents could miss duplicates."""
         return False
 
     @precondition(lambda self: self.indexes)
@@ -240,7 +240,7 @@ class IndexMachine(RuleBasedStateMachine):
             self.check_index(info, self.inside(self.documents, info.name))
 
     def check_count(self):
-        """To be counted, what has expired is removed."""
+        """Counting removes expired documents."""
         assert len(self.collection) == len(self.documents)
 
     def check_index(self, info, documents):

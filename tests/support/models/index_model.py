@@ -1,4 +1,4 @@
-"""What an index must hold, from plain documents, and what it does hold."""
+"""The expected entries of an index, computed from plain documents, and its actual entries."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from support.backends import engine_collection
 from velocity._core.document import order_key
 from velocity._core.engine import find_index
 
-AFTER = b"\xff" * 9  # behind every entry that begins with a key
+AFTER = b"\xff" * 9  # sorts after every entry that begins with a given key
 
 
 class TwoLists(Exception):
-    """A document that leads to lists in two fields of one index."""
+    """A document has lists in two fields of one index."""
 
 
 def reached(value, parts, has=True):
-    """(value or None for missing, whether through a list's elements) that a path leads to."""
+    """Return (value or None if missing, whether reached through a list) for each match of a path."""
     if not has:
         return [(None, False)]
     if not parts:
@@ -53,14 +53,14 @@ def keys_of(fields, index_fields):
 
 
 def expected(documents, index_fields):
-    """(key, id) of every entry, from id -> fields, in the order of keys; ids of one key by id."""
+    """Return the sorted (key, id) entries for a dict of ids to fields."""
     return sorted(
         (key, id) for id, fields in documents.items() for key in keys_of(fields, index_fields)
     )
 
 
 def held(collection, name, low=b"", high=None, reverse=False):
-    """The same of an index, which must be in order in both directions and count itself rightly."""
+    """Return the actual (key, id) entries, after checking both scan directions and the count."""
     index = find_index(engine_collection(collection), name)
     entries = index.scan(low, high)
     keys = [index.key(values) for values, _ in entries]

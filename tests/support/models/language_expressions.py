@@ -1,6 +1,6 @@
-"""What expressions give, from MongoDB's documentation: name of the operator -> (expression, value).
+"""Expression results according to MongoDB's documentation: operator -> (expression, value).
 
-They are evaluated on DOCUMENT. GONE stands for no value at all, REFUSED for an error.
+Expressions are evaluated on DOCUMENT. GONE means a missing value, and REFUSED an error.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
-"""What stages give, from MongoDB's documentation: name -> (collections, pipeline over the first,
-results). The results come in any order unless the pipeline sorts them."""
+"""Stage results according to MongoDB's documentation.
+
+Each name maps to (collections, pipeline on the first collection, results). The results may be in
+any order unless the pipeline sorts them.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A pipeline evaluated the plain way, from MongoDB's manual: what the stages are tested against.
+"""A reference implementation of pipelines, from MongoDB's manual, to test the stages against.
 
-It shares nothing with the package, knows no speed, and takes only what the tests make: documents
-as dicts with "_id", and pipelines that are right.
+It shares no code with the package and is not optimized. It accepts only what the tests generate:
+documents as dicts with "_id", and valid pipelines.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 def order(value):
-    """A tuple that compares as values of all types do."""
+    """Return a sort key for a value of any type."""
     if value is MISSING:
         return (-1,)
     if value is None:
@@ -141,7 +141,7 @@ def accumulated(operator, values):
 
 
 def total(numbers):
-    """Exact, rounded once; with a float among them a float."""
+    """Sum exactly and round once. The result is a float if any number is."""
     strange = [value for value in numbers if not math.isfinite(value)]
     if strange:
         return sum(strange)
@@ -156,7 +156,7 @@ def unique(values):
 
 
 def ends(value, path):
-    """Where a filter's path ends; null where there is nothing."""
+    """Return the values at a filter's path, with None for a missing one."""
     if not path:
         return [value]
     first, _, rest = path.partition(".")
@@ -171,7 +171,7 @@ def ends(value, path):
 
 
 def sort_values(document, path):
-    """What a sort looks at: lists count by their elements, empty ones come first."""
+    """Return the values that a sort compares. A list contributes its elements; [] sorts first."""
     values = []
     for end in ends(document, path):
         values += (end or [MISSING]) if isinstance(end, list) else [end]
@@ -184,7 +184,7 @@ def condition_holds(value, operator, wanted):
 
 
 def match(spec, documents):
-    """Of {name: value or {operator: value}}, by the value or an element of it."""
+    """Filter by {name: value or {operator: value}}, matching a value or one of its elements."""
 
     def matches(document):
         for name, wanted in spec.items():
@@ -218,7 +218,7 @@ def group(spec, documents):
 
 
 def sort(spec, documents):
-    """By the last path first: each sort is stable, a descending one, too."""
+    """Sort by the last path first. Each pass is stable, also a descending one."""
     for path, direction in reversed(spec.items()):
         best = min if direction > 0 else max
         keys = [order(best(sort_values(document, path), key=order)) for document in documents]
@@ -301,7 +301,7 @@ def add_fields(spec, document):
 
 
 def _leaves(spec, prefix=""):
-    """An object that is no expression sets its fields one by one: {a: {b: 1}} is {"a.b": 1}."""
+    """Flatten objects that are not expressions: {a: {b: 1}} becomes {"a.b": 1}."""
     for path, expression in spec.items():
         plain = isinstance(expression, dict) and not any(key.startswith("$") for key in expression)
         if plain and expression:
@@ -311,7 +311,7 @@ def _leaves(spec, prefix=""):
 
 
 def project(spec, document):
-    """Of top-level names: all kept, all taken out, or computed beside kept ones."""
+    """Project top-level fields: include them, exclude them, or include some and compute others."""
     switches = {name: bool(spec[name]) for name in spec if isinstance(spec[name], (bool, int))}
     deciding = [name for name in spec if name != "_id"] or ["_id"]
     if all(switches.get(name) is False for name in deciding):

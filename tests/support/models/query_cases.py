@@ -1,4 +1,4 @@
-"""Queries at random, their answers by plain Python, and indexes of every kind beneath them."""
+"""Random queries, their results in plain Python, and indexes of every kind to run them on."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ INDEXES = [
 
 
 class QueryCases(Cases):
-    """Documents of few fields, mostly of plain values, and the queries of them."""
+    """Documents with a few, mostly scalar fields, and queries on them."""
 
     def simple(self):
         return self.random.choice(SIMPLE) if self.random.random() < 0.8 else self.value(2)
@@ -93,8 +93,11 @@ EMPTY_LIST = b"\0"
 
 
 def sort_key(id, fields, sort):
-    """By the order of types; a list counts by its least element, descending by its greatest, and an
-    empty one comes before null."""
+    """Return a document's sort key.
+
+    A list sorts by its smallest element, or by its largest if descending. An empty list sorts
+    before null.
+    """
     parts = []
     for field in [sort] if isinstance(sort, str) else sort:
         path, descending = field.removeprefix("-"), field.startswith("-")
@@ -103,7 +106,7 @@ def sort_key(id, fields, sort):
             elements = value if isinstance(value, list) else [value]
             keys += [order_key(None if e is _missing else e) for e in elements]
             keys += [EMPTY_LIST] * (value == [])
-        keys = keys or [order_key(None)]  # a list on the way without the field
+        keys = keys or [order_key(None)]  # the path crosses a list without the field
         key = max(keys) if descending else min(keys)
         parts.append(key.translate(_INVERTED) if descending else key)
     return b"".join(parts)
@@ -113,15 +116,15 @@ _missing = places({}, ["a"])[0][0]
 
 
 def answers(documents, spec):
-    """The ids of those that match."""
+    """Return the ids of the matching documents."""
     return [id for id, fields in documents.items() if matches({**fields, "_id": id}, spec)]
 
 
 def check(collection, documents, spec, sort, limit, offset):
-    """A query's answers are those of plain Python, however they are asked for."""
+    """Assert that find, find_one, count and explain agree with the reference implementation."""
     wanted = answers(documents, spec)
     case = (spec, sort, limit, offset, [info.name for info in collection.indexes])
-    for _ in range(3):  # plans are kept from the first time on
+    for _ in range(3):  # the first run caches the plan
         found = collection.find(spec, sort=sort, limit=limit, offset=offset)
         ids = [document.id for document in found]
         after = max(0, len(wanted) - offset)

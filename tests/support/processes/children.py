@@ -26,7 +26,7 @@ class Child:
 
     def __init__(self, arguments: list[str]) -> None:
         path = os.pathsep.join([str(TESTS), str(TESTS.parent), os.environ.get("PYTHONPATH", "")])
-        self._acks, write_end = os.pipe()  # a pipe: the worker gets only so far ahead of the test
+        self._acks, write_end = os.pipe()  # the pipe limits how far the worker runs ahead
         self._process = Program(
             [sys.executable, "-m", "support.processes.worker", *arguments],
             stdin=subprocess.DEVNULL,
@@ -39,7 +39,7 @@ class Child:
         self._rest = b""
 
     def read_ack(self) -> int:
-        """The next acknowledgement, waiting for it."""
+        """Wait for the next acknowledgement and return it."""
         while len(self._rest) < ACK.size:
             more = read_some(self._acks)
             assert more, f"the worker exited: {self._process.stderr.read().decode()}"
@@ -49,17 +49,17 @@ class Child:
         return number
 
     def read_until(self, count: int) -> list[int]:
-        """At least count acknowledgements."""
+        """Read `count` acknowledgements."""
         return [self.read_ack() for _ in range(count)]
 
     def kill(self) -> list[int]:
-        """SIGKILL now; returns the acknowledgements that were still on the way."""
+        """Send SIGKILL, and return the acknowledgements that were not read yet."""
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
         return self._finish(0, -signal.SIGKILL)
 
     def wait(self) -> list[int]:
-        """Let it end by itself."""
+        """Wait for the process to exit, and return the remaining acknowledgements."""
         return self._finish(0)
 
     def _finish(self, *expected_codes: int) -> list[int]:
@@ -81,7 +81,7 @@ def spawn(job: str, *arguments: object) -> Child:
 
 
 def run_in_fork(call: Callable[[], object], fork: Callable[[], int] = os.fork) -> str:
-    """Run call in a fork of this process; the name of the exception it raised, or ''."""
+    """Run `call` in a fork. Return the name of the exception that it raised, or ''."""
     reader, writer = os.pipe()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # from 3.12: fork with threads

@@ -1,4 +1,4 @@
-"""Another process that owns a directory, and does what a test tells it line by line."""
+"""A separate process that owns a directory and executes the code that a test sends it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from support.waiting import waitpid
 
 
 class Owner:
-    """`do` runs Python there, with `db`, `velocity`, and all that was defined before."""
+    """`do` runs Python code in the process, with `db`, `velocity` and earlier definitions."""
 
     def __init__(self, directory, **settings) -> None:
         self._process = Program(
@@ -30,16 +30,16 @@ class Owner:
         return self
 
     def __exit__(self, *_) -> None:
-        with self._process:  # which closes its pipes, also when it has ended by itself
+        with self._process:  # closes its pipes, even if it has already exited
             self._process.kill()
 
     def start(self, code: str) -> None:
-        """Have it run this, without waiting for the end."""
+        """Start running this code, without waiting for it to finish."""
         self._process.stdin.write(f"{code!r}\n")
         self._process.stdin.flush()
 
     def ended(self) -> None:
-        """Wait for what was started last."""
+        """Wait for the code that was started last to finish."""
         answer = self._process.stdout.readline().strip()
         assert answer == "done", answer
 
@@ -61,7 +61,7 @@ class Owner:
 
 
 def serve() -> None:
-    """What the process does."""
+    """The main loop of the process."""
     known = {"velocity": velocity}
     for line in sys.stdin:
         try:

@@ -1,6 +1,7 @@
-"""What child processes do: `python -m support.processes.worker JOB ARGUMENT...`. They are killed at any moment.
+"""Jobs for child processes: `python -m support.processes.worker JOB ARGUMENT...`.
 
-Each acknowledges on its stdout with 4-byte numbers, written after the database's call returned.
+A job can be killed at any time. It acknowledges each database call after it returns, with a 4-byte
+number on stdout.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ def idle_writer(settings: str, marker: str) -> None:
 
 
 def write(settings: str, seed: str, start: str, flush_every: str, compact: str) -> None:
-    """Go on with a history from step `start`; acknowledge each step with the number of steps made."""
+    """Continue a history from step `start`, and acknowledge each step with the step count."""
     db = velocity.open(**json.loads(settings))
     history = History(seed)
     for name in history.models:
@@ -71,8 +72,11 @@ def _compact_for_ever(db: velocity.VelocityDB) -> None:
 
 
 def write_and_watch(settings: str, consumed: str) -> None:
-    """Count up in documents, by 500 at most, lest a compaction takes what was written first; a watch goes on after
-    `consumed` changes, and acknowledges each by its number."""
+    """Write increasing numbers, and acknowledge each one as a watch delivers it.
+
+    The watch resumes after `consumed` changes. At most 500 numbers are written, so that compaction
+    does not remove the earliest changes.
+    """
     db = velocity.open(**json.loads(settings))
     users = db.create_collection("users", if_not_exists=True)
     history = users.watch(since=0)
@@ -92,7 +96,10 @@ def write_and_watch(settings: str, consumed: str) -> None:
 
 
 def search(settings: str, start: str) -> None:
-    """Put documents and find each; acknowledge how many have the word "all". Every third loses another word."""
+    """Put documents, search for each, and acknowledge how many have the word "all".
+
+    Every third document is rewritten without the word "more".
+    """
     from support.searching import declare, found
 
     db = velocity.open(**json.loads(settings))
@@ -143,7 +150,7 @@ def catalog(settings: str, start: str) -> None:
 
 
 def reopen(settings: str, rounds: str) -> None:
-    """Open and close, again and again."""
+    """Open and close the database repeatedly."""
     for number in range(int(rounds)):
         acknowledge(number)
         velocity.open(**json.loads(settings)).close()

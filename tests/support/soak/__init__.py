@@ -1,1 +1,4 @@
-"""A long mixed load on one database, checked against plain dicts: `make soak`, docs/internals/testing.md."""
+"""A long mixed workload, checked against plain dicts.
+
+See `make soak` and docs/internals/testing.md.
+"""

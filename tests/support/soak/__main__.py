@@ -1,4 +1,4 @@
-"""Runs the soak for some minutes: `make soak ARGS="--minutes 60 --mode persistent"`."""
+"""Runs the soak test for a given time: `make soak ARGS="--minutes 60 --mode persistent"`."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from support.soak.run import Load
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m support.soak", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=60, help="in each mode")
+    parser.add_argument("--minutes", type=float, default=60, help="duration per mode")
     parser.add_argument("--mode", choices=MODES, action="append", help="default: all, one by one")
-    parser.add_argument("--together", action="store_true", help="the modes at the same time")
+    parser.add_argument("--together", action="store_true", help="run the modes at the same time")
     parser.add_argument("--seed", default=Load.seed)
-    parser.add_argument("--ids", type=int, default=Load.ids, help="of each writer")
-    parser.add_argument("--steps", type=int, default=Load.steps, help="of a thread in a round")
-    parser.add_argument("--dir", type=Path, help="for the data; default: the temporary directory")
+    parser.add_argument("--ids", type=int, default=Load.ids, help="ids per writer")
+    parser.add_argument("--steps", type=int, default=Load.steps, help="per thread and round")
+    parser.add_argument("--dir", type=Path, help="data directory; default: the temporary directory")
     options = parser.parse_args()
     loads = [
         Load(mode, options.seed, ids=options.ids, steps=options.steps)

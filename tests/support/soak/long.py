@@ -1,4 +1,4 @@
-"""A soak by the clock, and what it says of itself."""
+"""A soak test of a given duration, and its report."""
 
 from __future__ import annotations
 
@@ -11,13 +11,11 @@ from support.soak.measures import MIB, faults_in_pauses, faults_in_sizes, faults
 from support.soak.run import Done, Load, Soak
 
 PROGRESS = 30.0  # seconds between lines
-HANGS = (
-    1800.0  # seconds: a round that takes longer ends the process, which shows what its threads do
-)
+HANGS = 1800.0  # seconds; after a longer round the process dumps its stacks and exits
 
 
 def say(mode: str, *lines: str) -> None:
-    """In one piece, as others may write to the same place."""
+    """Print the lines in one write, because other processes share the output."""
     print(
         "".join(f"{time.strftime('%H:%M:%S')} {mode}: {line}\n" for line in lines),
         end="",
@@ -36,11 +34,11 @@ def progress(done: Done) -> str:
 
 
 def report(done: Done) -> list[str]:
-    """What was done and measured."""
+    """Return the lines of the final report."""
     lines = [
         f"{done.rounds} rounds, {done.calls:,} calls, {done.compactions} compactions, "
         f"{done.expired:,} expired, {done.forks} forks, {done.copies} copies, "
-        f"{done.reopenings} reopenings: counts and documents right each time"
+        f"{done.reopenings} reopenings: counts and documents were always correct"
     ]
     for name in ("memory_usage", "private"):
         first, second = growth([getattr(sample, name) for sample in done.samples])
@@ -49,7 +47,7 @@ def report(done: Done) -> list[str]:
     lines.append(f"CPU time of a round: {first:.2f} s, then {second:.2f}")
     ratios = [sample.disk / sample.documents for sample in done.samples if sample.documents]
     lines.append(f"files: at most {max(ratios):.2f} times the documents")
-    lines.append(f"witness: at most {1e3 * done.witness_longest:.1f} ms late (processor and GIL)")
+    lines.append(f"witness: at most {1e3 * done.witness_longest:.1f} ms late (CPU and GIL)")
     slowest = sorted(done.slowest.values(), key=lambda pause: -pause.engine)
     return lines + [f"longest {pause}" for pause in slowest]
 
@@ -60,7 +58,10 @@ def faults(done: Done) -> list[str]:
 
 
 def run(minutes: float, directory: Path | None, load: Load) -> bool:
-    """Whether nothing was wrong. directory: for the data; None: the temporary one."""
+    """Return whether no fault was found.
+
+    The data goes in `directory`, or a temporary one if None.
+    """
     say(load.mode, f"{load}")
     with tempfile.TemporaryDirectory(dir=directory) as folder, Soak(load, Path(folder)) as soak:
         end, next_line = time.monotonic() + 60 * minutes, 0.0

@@ -1,4 +1,4 @@
-"""What is measured between two rounds, and the bounds it must keep."""
+"""The measurements taken between rounds, and their limits."""
 
 from __future__ import annotations
 
@@ -8,29 +8,29 @@ from support.soak.pauses import Pause
 
 MIB = 1 << 20
 PAUSE_MAX = 0.050  # seconds
-# Growth from the first to the second half of the samples after the warm-up: a share and a constant.
+# Allowed growth between the two halves of the samples after warm-up: a fraction plus a constant.
 GROWTH = {"memory_usage": (0.05, MIB), "private": (0.10, 8 * MIB)}
-WORK = 1.5  # times the CPU time that a round took before; a busy machine makes it longer, too
-SAMPLES_MIN = 6  # fewer say nothing about growth
-# Files: twice what the documents need, and the segment that is being filled or made ready.
+WORK = 1.5  # allowed growth factor of a round's CPU time, which also rises on a busy machine
+SAMPLES_MIN = 6  # fewer samples cannot show growth
+# Allowed disk usage: twice the documents, plus the active or preallocated segment.
 DISK_FACTOR, DISK_ROOM = 2, 16 * MIB
 
 
 @dataclass
 class Sample:
-    """After a round; sizes are bytes."""
+    """Measurements after a round. Sizes are in bytes."""
 
-    memory_usage: int  # as the database counts
-    private: int  # as the kernel does: of the whole process, with the model
+    memory_usage: int  # as reported by the database
+    private: int  # as reported by the kernel: the whole process, including the model
     disk: int
     documents: int  # their fields and ids, as the model has them
-    cpu: float  # seconds that the round took, of all threads, with its checks
+    cpu: float  # CPU seconds of the round, over all threads and including the checks
 
 
 def growth(values: list[float]) -> tuple[float, float]:
-    """Least of the two halves, when the first third, the warm-up, is left out.
+    """Return the minimum of each half of the values, without the first third (the warm-up).
 
-    Compaction in the making adds to a sample and goes again; what is lost raises all that follow.
+    A running compaction raises a single sample, whereas a leak raises all later ones.
     """
     settled = values[len(values) // 3 :]
     middle = len(settled) // 2
@@ -38,7 +38,7 @@ def growth(values: list[float]) -> tuple[float, float]:
 
 
 def faults_in_sizes(samples: list[Sample], names: tuple[str, ...]) -> list[str]:
-    """What is not flat of `names`, and where files were too big."""
+    """Report each measurement in `names` that grew, and each round with too much disk usage."""
     faults = []
     for name in names if len(samples) >= SAMPLES_MIN else ():
         first, second = growth([getattr(sample, name) for sample in samples])
@@ -53,7 +53,7 @@ def faults_in_sizes(samples: list[Sample], names: tuple[str, ...]) -> list[str]:
 
 
 def faults_in_work(samples: list[Sample]) -> list[str]:
-    """All rounds have the same to do: what takes longer and longer has something that grows."""
+    """Report growing CPU time. All rounds do the same work, so it indicates a growing structure."""
     if len(samples) < SAMPLES_MIN:
         return []
     first, second = growth([sample.cpu for sample in samples])

@@ -1,12 +1,15 @@
-"""How long the engine kept a caller waiting, told from what the machine and the GIL did meanwhile.
+"""Measures how long the engine blocked a caller, excluding delays caused by the machine or the GIL.
 
-A call that took CPU time is the engine's work: its pause is at least that. Of the rest of its wall time
-two parts are not the engine's: the kernel had no processor for a thread of this process, be it the caller or
-one that had the lock it waited for (schedstat says for how long), and another thread had the GIL. For the
-latter a witness thread sleeps and reads the clock, nothing else: while it is late, a call that is late as well
-proves nothing. What is left is a wait for the disk, or a lock kept for no good reason. And a virtual machine's
-host stops its processors when others want them: the clock of a thread that runs goes on then.
-All parts are taken off in full also where they overlap, and for all threads, so that a pause is a lower bound.
+A call's CPU time is the engine's work, so its pause is at least that long. Two parts of the
+remaining wall time are not the engine's. One is time in which a thread of this process waited for a
+CPU, whether the caller or the holder of a lock that it needed; schedstat reports this. The other is
+time in which another thread held the GIL. To detect that, a witness thread only sleeps and reads
+the clock: while it is late, a late call proves nothing. The rest is a wait for the disk, or a lock
+held for too long. The host of a virtual machine can also steal CPU time, during which the clock of
+a running thread keeps advancing.
+
+Each part is subtracted in full, for all threads and even where parts overlap, so a pause is a lower
+bound.
 """
 
 from __future__ import annotations
@@ -24,17 +27,20 @@ from typing import Any
 from support.waiting import join
 
 TICK = 0.005  # seconds the witness sleeps
-LATE = 0.001  # seconds; less is not worth keeping
-SLOW = 0.005  # seconds; a quicker call has no pause to explain
-KEPT = 50_000  # late ticks of one round, and a bound on them
+LATE = 0.001  # seconds; shorter delays are not recorded
+SLOW = 0.005  # seconds; faster calls are not analyzed
+KEPT = 50_000  # maximum number of late ticks kept per round
 TASKS = "/proc/self/task"
 MACHINE = "/proc/stat"
 
-Waits = dict[int, float]  # thread -> seconds without a processor since it began
+Waits = dict[int, float]  # thread -> seconds spent waiting for a CPU since it started
 
 
 def waits() -> Waits:
-    """Of all threads of this process; none where the kernel does not say: pauses then look longer than they were."""
+    """Return the CPU wait time of each thread.
+
+    If the kernel does not report it, the result is empty and pauses are overestimated.
+    """
     found = {}
     for thread in os.listdir(TASKS) if os.path.isdir(TASKS) else ():
         with contextlib.suppress(OSError):
@@ -47,14 +53,17 @@ def waits() -> Waits:
 
 
 def waited(before: Waits, after: Waits, but: int | None = None) -> float:
-    """Seconds in which threads, `but` one, waited for a processor between the two; inf when one has ended: who knows."""
+    """Return the seconds that all threads except `but` waited for a CPU between two samples.
+
+    The result is inf if a thread has exited, because its wait time is unknown.
+    """
     if before.keys() - after.keys():
         return math.inf
     return sum(after[thread] - before.get(thread, 0.0) for thread in after if thread != but)
 
 
 def stolen() -> float:
-    """Seconds that the host took from all processors of this virtual machine since it began."""
+    """Return the seconds that the host has stolen from all CPUs of this virtual machine."""
     if not os.path.exists(MACHINE):
         return 0.0
     with open(MACHINE) as file:
@@ -62,12 +71,12 @@ def stolen() -> float:
 
 
 def overlap(ranges: Iterable[tuple[float, float]], start: float, end: float) -> float:
-    """How much of start to end these ranges, which do not overlap each other, cover."""
+    """Return how much of the interval from start to end these disjoint ranges cover."""
     return sum(max(0.0, min(end, last) - max(start, first)) for first, last in ranges)
 
 
 class Witness:
-    """Knows when a thread that does nothing could not run, and of each thread how long it could not."""
+    """Records when an idle thread could not run, and how long each thread waited for a CPU."""
 
     def __init__(self) -> None:
         self._late: deque[tuple[float, float]] = deque(maxlen=KEPT)  # from, to
@@ -77,7 +86,7 @@ class Witness:
         self.begin(time.perf_counter())
 
     def begin(self, now: float) -> None:
-        """A tick."""
+        """Begin a tick."""
         self._due = now + TICK
         self.waits, self.stolen = waits(), stolen()
 
@@ -102,17 +111,17 @@ class Witness:
         join(self._thread)
 
     def late_within(self, start: float, end: float) -> float:
-        """Seconds of this time in which the witness was late, also if it still is."""
+        """Return the seconds of this interval in which the witness was late, or still is."""
         return overlap([*self._late, (self._due, end)], start, end)
 
     def waited_since(self, before: Waits) -> float:
-        """Seconds in which other threads waited for a processor since `waits` was `before`."""
+        """Return the seconds that other threads have waited for a CPU since the sample `before`."""
         return waited(before, waits(), self._thread.native_id)
 
 
 @dataclass
 class Pause:
-    """A call that took long. All in seconds."""
+    """A slow call. All times are in seconds."""
 
     verb: str
     wall: float
@@ -129,22 +138,20 @@ class Pause:
     def __str__(self) -> str:
         parts = (self.engine, self.wall, self.cpu, self.no_processor, self.witness, self.stolen)
         ms = [f"{1e3 * seconds:.1f}" for seconds in parts]
-        text = (
-            "{}: {} ms (wall {}, CPU {}, no processor {}, witness late {}, stolen by the host {})"
-        )
+        text = "{}: {} ms (wall {}, CPU {}, CPU wait {}, witness late {}, stolen by the host {})"
         return text.format(self.verb, *ms)
 
 
 @dataclass
 class Stopwatch:
-    """Times the calls of one thread. It belongs to that thread."""
+    """Times the calls of one thread. Only that thread may use it."""
 
     witness: Witness
     calls: int = 0
     slowest: dict[str, Pause] = field(default_factory=dict)  # by verb
 
     def time(self, verb: str, call: Callable[..., Any], *args: Any, **more: Any) -> Any:
-        """call(*args, **more); also when it raises."""
+        """Return call(*args, **more), and time it even if it raises."""
         before, stolen_before = self.witness.waits, self.witness.stolen
         cpu, start = time.thread_time(), time.perf_counter()
         try:

@@ -1,4 +1,4 @@
-"""Rounds of mixed load with checks between them, during which nobody writes."""
+"""Rounds of a mixed workload. The checks run between rounds, while no thread writes."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from support.store import Store, contents
 from support.threads import run_threads
 from support.waiting import attempts
 
-DOCUMENT_BYTES = 100  # of a document beside its data: id, names of fields, numbers, header
-# In every so many rounds: one from each other, so that all combinations come.
+DOCUMENT_BYTES = 100  # per document in addition to its data: id, field names, numbers, header
+# Intervals in rounds. They differ, so that the actions occur in varying combinations.
 FORK_EVERY, COMPACT_EVERY, COPY_EVERY, REOPEN_EVERY = 2, 3, 4, 5
 
 
 @dataclass
 class Load:
-    """What a soak does. The same load in another run makes the same calls."""
+    """The parameters of a soak test. The same parameters always produce the same calls."""
 
     mode: str
     seed: str = "1"
@@ -35,12 +35,12 @@ class Load:
     readers: int = 2
     ids: int = 5000  # of each writer
     steps: int = 4000  # of each thread in a round
-    cache_size: int = 4  # MB, in hybrid and persistent: less than there is
+    cache_size: int = 4  # MB, in hybrid and persistent mode; smaller than the data
 
 
 @dataclass
 class Done:
-    """What it did, and how that went."""
+    """The counters and measurements of a soak test."""
 
     rounds: int = 0
     calls: int = 0
@@ -56,7 +56,7 @@ class Done:
 
 @contextlib.contextmanager
 def collector_off() -> Iterator[None]:
-    """A full collection goes through the model: in a call of the engine it would look like a pause."""
+    """Disable garbage collection, whose scan of the model would look like a pause of the engine."""
     gc.disable()
     try:
         yield
@@ -90,11 +90,11 @@ class Soak:
     def __exit__(self, *exception: object) -> None:
         if exception[0] is None:
             self._count()
-        self._store.verified = exception[0] is None  # else the failure itself is the finding
+        self._store.verified = exception[0] is None  # otherwise report the original failure
         self._store.finish()
 
     def round(self) -> None:
-        """The load, then every check."""
+        """Run the workload, then every check."""
         began = time.process_time()
         with collector_off():
             self._run()
@@ -131,7 +131,7 @@ class Soak:
                     self.done.slowest[verb] = pause
 
     def _maintain(self) -> None:
-        """Beside the load."""
+        """Maintenance that runs concurrently with the workload."""
         self.database.flush()
         if self.done.rounds % FORK_EVERY == 0:
             refused = run_in_fork(lambda: self.database.get(USERS, "w0-0"))
@@ -143,7 +143,7 @@ class Soak:
         assert health.ok, health.checks
 
     def check(self, db: velocity.VelocityDB) -> None:
-        """All documents are those of the models."""
+        """Assert that the documents match the models."""
         wanted = {}
         for writer in self._writers:
             wanted.update(writer.model.contents())
@@ -166,7 +166,7 @@ class Soak:
         assert len(present) <= count <= len(possible)
 
     def _count(self) -> None:
-        """What the database counts from its opening on, at the end of it."""
+        """Add up the database's counters before it closes, because opening resets them."""
         stats = self.database.stats()
         self.done.compactions += stats.compactions
         self.done.expired += stats.expired
@@ -183,12 +183,11 @@ class Soak:
         self.done.samples.append(sample)
 
     def _check_copy(self) -> None:
-        """A copy of the directory, made by copying its files, is the database."""
+        """Check that a file-by-file copy of the directory has the same contents."""
         self.database.flush()
         manifest = self._store.path / "MANIFEST"
-        for _ in (
-            attempts()
-        ):  # compaction and expiry go on: with the same manifest after, its files were there
+        # Compaction and expiry continue. If the manifest is unchanged, its files were all copied.
+        for _ in attempts():
             before = manifest.read_bytes()
             with contextlib.suppress(shutil.Error):
                 shutil.copytree(self._store.path, self._copy.path)
@@ -211,7 +210,7 @@ class Soak:
 
 
 def differences(found: dict, wanted: dict) -> str:
-    """The first few documents that are not alike."""
+    """Describe the first few documents that differ."""
     ids = sorted(found.keys() | wanted.keys())
     unlike = [id for id in ids if found.get(id) != wanted.get(id)]
     return f"{len(unlike)} documents: {[(id, found.get(id), wanted.get(id)) for id in unlike[:3]]}"

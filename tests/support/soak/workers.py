@@ -1,7 +1,8 @@
-"""Threads of the soak. Each writer has ids of its own, so that its model is exact; readers read all.
+"""The threads of the soak test. Each writer has its own ids, so its model is exact.
 
-A round is a fixed number of steps drawn from the seed: what is done does not depend on time, only what
-happens meanwhile. Expiry does depend on it, and has a collection of its own.
+Readers read all ids. A round is a fixed number of steps drawn from the seed, so the operations do
+not depend on timing, only their interleaving does. Expiry depends on time, and has its own
+collection.
 """
 
 from __future__ import annotations
@@ -19,27 +20,27 @@ from velocity import BatchOperation
 USERS, SESSIONS = "users", "sessions"
 SIZES = (0, 20, 100, 100, 400, 4000)  # bytes of data in a document
 TTLS = (0.01, 0.5, 3.0, 3600.0)
-SESSION_SHARE = 10  # documents for each session: few, so that each is written again and again
+SESSION_SHARE = 10  # documents per session; sessions are few, so each is rewritten often
 SLACK = 0.01  # seconds: clocks are read before and after the call, not in it
-CHECKED = 20  # documents that a scan or get_many looks at
+CHECKED = 20  # documents that a scan or get_many reads
 FILL = 100  # documents in a batch of the first load
 
 
 def check(doc: velocity.Document) -> None:
-    """The document is one that was written, and under this id."""
+    """Assert that the document is intact and was written under this id."""
     assert doc["id"] == doc.id
     assert zlib.crc32(doc["data"]) == doc["crc"], doc.id
 
 
 class Session:
-    """What is known of one document that expires."""
+    """The model of one document with a TTL."""
 
     def __init__(self, version: int, step: int, first: float, last: float) -> None:
         self.version, self.step = version, step
-        self.first, self.last = first, last  # it goes not before and not after these
+        self.first, self.last = first, last  # the earliest and latest expiry time
 
     def sure(self, before: float, after: float) -> bool | None:
-        """Whether a call made between these times finds it; None: it may."""
+        """Whether a call between these times must find the document, or None if uncertain."""
         if after < self.first:
             return True
         return False if before > self.last else None
@@ -151,7 +152,7 @@ class Writer:
             assert (doc.version, doc.fields) == self.model.documents[doc.id]
 
     def session(self) -> None:
-        """Put one that expires, and look at it."""
+        """Put a document with a TTL, and read it back."""
         id = f"{self.prefix}{self._random.randrange(self.ids // SESSION_SHARE)}"
         ttl = self._random.choice(TTLS)
         sessions, known = self._db[SESSIONS], self.sessions.get(id)
@@ -165,7 +166,7 @@ class Writer:
         self.check_session(sessions, id)
 
     def check_session(self, sessions: velocity.Collection, id: str) -> bool:
-        """Whether it was found."""
+        """Check a session, and return whether it was found."""
         known, before = self.sessions[id], time.time()
         doc = self._watch.time("get", sessions.get, id)
         sure = known.sure(before, time.time())
@@ -177,7 +178,10 @@ class Writer:
 
 
 class Reader:
-    """Reads documents of all writers: each is one that was written, and none goes back in time."""
+    """Reads the documents of all writers.
+
+    Each must be intact and no older than at its last read.
+    """
 
     def __init__(self, seed: str, number: int, writers: list[Writer]) -> None:
         self._random = random.Random(f"{seed} reader {number}")
@@ -191,7 +195,9 @@ class Reader:
     def _look(self, docs: list[velocity.Document | None]) -> None:
         for doc in filter(None, docs):
             check(doc)
-            assert doc["step"] >= self._seen.get(doc.id, 0), f"{doc.id} went back"
+            assert doc["step"] >= self._seen.get(doc.id, 0), (
+                f"{doc.id} is older than at its last read"
+            )
             self._seen[doc.id] = doc["step"]
 
     def run(self, db: velocity.VelocityDB, steps: int, watch: Stopwatch) -> None:
