@@ -1,4 +1,4 @@
-"""ColonyOS's database interface on VelocityDB: ColonyOSAdapter, its types and constants."""
+"""The ColonyOS database interface on VelocityDB: `ColonyOSAdapter`, its types and constants."""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
-"""ColonyOSAdapter: the groups of ColonyOS's database interface in one class."""
+"""ColonyOSAdapter, which combines the method groups of the ColonyOS database interface."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.admin.retention import Retention
 from velocity.py.colonyos.admin.security import Security
 from velocity.py.colonyos.automation.cron_runs import CronRuns
@@ -33,6 +36,8 @@ from velocity.py.colonyos.workflows.children import Children
 from velocity.py.colonyos.workflows.graph_counts import ProcessGraphCounts
 from velocity.py.colonyos.workflows.graph_drawing import GraphDrawings
 from velocity.py.colonyos.workflows.graphs import ProcessGraphs
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
 
 
 class ColonyOSAdapter(
@@ -68,10 +73,32 @@ class ColonyOSAdapter(
     Timeouts,
     Security,
 ):
-    """ColonyOS's database interface on VelocityDB.
+    """The ColonyOS database interface, implemented on VelocityDB.
 
-    Takes a Config, or an open VelocityDB, which close() leaves open; a context manager. Any thread
-    may call any method; each is one atomic step. A method raises only VelocityErrors: SchemaError
-    for an argument of the wrong type, DatabaseClosedError after close(), and those that its
-    docstring names.
+    The adapter is a context manager and is thread-safe. Each method is atomic unless it says
+    otherwise. Lists are in insertion order unless another order is given. Changing or removing an
+    object that does not exist does nothing, unless the method raises `NotFoundError`. An `add_*`
+    method replaces an empty id with a new one, and sets it on the object that you pass.
+
+    All errors are subclasses of `VelocityError`. Any method can raise `SchemaError` for an invalid
+    argument, `QueryError` for a negative `count` or `limit`, and `DatabaseClosedError` after
+    `close()`.
+
+    Args:
+        config: The configuration of a database to open, or an open `VelocityDB`, which `close()`
+            leaves open.
+        consistency: Consistency levels by collection name, to override the defaults. A level
+            applies only when its collection is created.
+
+    Raises:
+        ConfigError: If `consistency` contains an unknown collection or level.
     """
+
+    # Repeated here because the API reference does not find an inherited signature.
+    def __init__(
+        self,
+        config: Config | VelocityDB,
+        *,
+        consistency: Mapping[str, Consistency | str] | None = None,
+    ) -> None:
+        super().__init__(config, consistency=consistency)

@@ -7,13 +7,13 @@ from datetime import datetime, timezone
 # States of processes and process graphs.
 WAITING, RUNNING, SUCCESS, FAILED, CANCELLED = range(5)
 
-# States of executors; PENDING is that of an attribute whose process waits, too.
+# States of executors. PENDING is also the state of an attribute whose process is waiting.
 PENDING, APPROVED, REJECTED, UNREGISTERED = range(4)
 
 # Types of attributes.
 IN, OUT, ERR, ENV = range(4)
 
 NOTSET = -1
-ZERO_TIME = datetime(1, 1, 1, tzinfo=timezone.utc)  # Go's time that was not set
+ZERO_TIME = datetime(1, 1, 1, tzinfo=timezone.utc)  # Go's zero time, which means "not set"
 
 PRIORITY_MIN, PRIORITY_MAX = -50_000, 50_000  # the server checks them, the database does not

@@ -1,4 +1,4 @@
-"""The one error that the adapter adds to the database's."""
+"""The exception that the adapter adds to those of the database."""
 
 from __future__ import annotations
 
@@ -6,4 +6,4 @@ from velocity._core.errors import VelocityError
 
 
 class ProcessStateError(VelocityError):
-    """The process is in a state that forbids the step; nothing was changed."""
+    """The state of a process or graph does not allow the operation. Nothing was changed."""

@@ -1,4 +1,4 @@
-"""Ids as ColonyOS makes them: SHA3-256 in lower-case hex, 64 digits."""
+"""Ids in the ColonyOS format: SHA3-256 as 64 lower-case hexadecimal digits."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import uuid
 
 
 def random_id() -> str:
-    """A new random id."""
+    """Return a new random id of 64 hexadecimal digits."""
     return hashlib.sha3_256(str(uuid.uuid4()).encode()).hexdigest()
 
 
 def attribute_id(targetid: str, key: str, attributetype: int) -> str:
-    """The id of an attribute, which its target, key and type decide."""
+    """Return the id of an attribute, which is derived from its target, key and type."""
     text = f"{targetid}{key}{attributetype}"
     return hashlib.sha3_256(text.encode("utf-8", "surrogatepass")).hexdigest()

@@ -1,4 +1,4 @@
-"""Amounts of processors and memory, as conditions write them and as the queue compares them."""
+"""Converts CPU and memory amounts between the strings of conditions and the queue's numbers."""
 
 from __future__ import annotations
 
@@ -20,58 +20,71 @@ _UNITS = {
         (1000, f"{letter}b"),
     )
 }
+_UNIT_NAMES = "K, M, G, T (powers of 1000) or Ki, Mi, Gi, Ti (powers of 1024), with an optional B"
 _SIZE = re.compile("([0-9]+)([A-Za-z]*)")
 
 
 def millicores(text: str, where: str = "cpu") -> int:
-    """Thousandths of a processor: 500 of "500m". Text without the m is 0.
+    """Convert a CPU amount such as `"500m"` to millicores.
 
-    Raises SchemaError, which names where.
+    Args:
+        text: An integer followed by `m`. A string that does not end in `m` counts as 0.
+        where: The name of the value in error messages.
+
+    Raises:
+        SchemaError: If the amount is malformed or too large.
     """
     if not isinstance(text, str):
-        _refuse(where, text, "wants text")
+        _reject(where, text, "a string")
     if not text.endswith("m"):
         return 0
     digits = text[:-1]
     if not (digits.isascii() and digits.isdigit()):
-        _refuse(where, text, 'wants a whole number of millicores, as "500m"')
-    return _checked(digits, 1, where, text)
+        _reject(where, text, "a number of millicores such as '500m'")
+    return _checked(digits, 1, where, text, "millicores")
 
 
 def size_bytes(text: str, where: str = "mem") -> int:
-    """Bytes of "10Gi" or "10GB"; "" is 0. Units: K M G T, with B or without, of 1000; Ki Mi Gi Ti
-    of 1024; upper or lower case. Raises SchemaError, which names where."""
+    """Convert a size such as `"10Gi"` or `"10GB"` to bytes.
+
+    Args:
+        text: An integer and a unit, or `""` for 0. The units are K, M, G, T (powers of 1000) and
+            Ki, Mi, Gi, Ti (powers of 1024), in any case and with an optional B.
+        where: The name of the value in error messages.
+
+    Raises:
+        SchemaError: If the size is malformed or too large.
+    """
     if not isinstance(text, str):
-        _refuse(where, text, "wants text")
+        _reject(where, text, "a string")
     if text == "":
         return 0
     parts = _SIZE.fullmatch(text)
     if parts is None:
-        _refuse(where, text, 'wants a whole number and a unit, as "10Gi"')
+        _reject(where, text, "an integer with a unit such as '10Gi'")
     digits, unit = parts.groups()
     factor = _UNITS.get(unit.lower())
     if factor is None:
-        what = f"there is no unit {unit!r}" if unit else "there is no unit"
-        _refuse(where, text, f"{what}; units: K M G T (1000), Ki Mi Gi Ti (1024), with B or not")
-    return _checked(digits, factor, where, text)
+        _reject(where, text, f"a size in {_UNIT_NAMES}")
+    return _checked(digits, factor, where, text, "bytes")
 
 
 def millicores_text(amount: int) -> str:
-    """Millicores as conditions write them."""
+    """Format millicores for `Conditions`."""
     return f"{amount}m"
 
 
 def size_text(amount: int) -> str:
-    """Bytes as conditions write them, in whole mebibytes: what is less is dropped."""
+    """Format bytes for `Conditions`, rounded down to mebibytes."""
     return f"{amount // MEBIBYTE}Mi"
 
 
-def _checked(digits: str, factor: int, where: str, text: str) -> int:
+def _checked(digits: str, factor: int, where: str, text: str, unit: str) -> int:
     digits = digits.lstrip("0") or "0"
     if len(digits) > 19 or int(digits) * factor > INT_MAX:
-        _refuse(where, text, f"the most is {INT_MAX}")
+        _reject(where, text, f"at most {INT_MAX} {unit}")
     return int(digits) * factor
 
 
-def _refuse(where: str, value: object, why: str) -> NoReturn:
-    raise SchemaError(f"{where}: {value!r}: {why}")
+def _reject(where: str, value: object, expected: str) -> NoReturn:
+    raise SchemaError(f"{where} must be {expected}, got {value!r:.80}")

@@ -1,1 +1,1 @@
-"""Operations on the adapter's data as a whole: retention, the server ID and reset."""
+"""Operations on all of the adapter's data: retention, the server id and reset."""

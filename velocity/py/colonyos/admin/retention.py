@@ -1,4 +1,4 @@
-"""Retention: removes what has finished its work and is old."""
+"""Retention: removes old logs and old successful work."""
 
 from __future__ import annotations
 
@@ -14,15 +14,20 @@ from velocity.py.colonyos.storage.store import Data, Step, Store, ago, checked_c
 
 
 class Retention(Store):
-    """The removal of what is old."""
+    """The retention policy."""
 
     def apply_retention_policy(self, retention_period: int) -> None:
-        """Remove what is older than so many seconds, as one step; 0 for all up to now.
+        """Remove old logs, and old processes, graphs and attributes in the state `SUCCESS`.
 
-        By the time of adding: attributes in state SUCCESS, and all logs. By the time of submission:
-        processes in state SUCCESS with their attributes, unless their graph still goes on, and
-        process graphs in state SUCCESS. All others stay, and so do files. Raises QueryError for a
-        negative period.
+        The age of logs and attributes counts from when they were added, and that of processes and
+        graphs from submission. A process is removed with its attributes, but not while its graph is
+        `WAITING` or `RUNNING`. Files are never removed.
+
+        Args:
+            retention_period: The minimum age in seconds. 0 removes all such data up to now.
+
+        Raises:
+            QueryError: If the period is negative.
         """
         data = self._data
         until = ago(seconds=checked_count(retention_period, "retention_period"))
@@ -44,13 +49,13 @@ def _remove(step: Step, data: Data, until: datetime) -> None:
 
 
 def _is_awaited(data: Data, graph_id: str) -> bool:
-    """Whether a process's graph goes on: those behind it ask for its state."""
+    """Return True if the graph is unfinished, so that it still needs its processes' states."""
     graph = data.processgraphs.get(graph_id) if graph_id else None
     return graph is not None and graph["state"] in (WAITING, RUNNING)
 
 
 def _with_old_logs(data: Data, until: datetime) -> Iterator[str]:
-    """The colonies that have old lines: by index, from one colony's oldest line to the next's."""
+    """Yield the colonies that have old logs, reading only each one's oldest index entry."""
     above = "$gte"
     name = ""
     while True:

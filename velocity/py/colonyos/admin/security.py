@@ -1,4 +1,4 @@
-"""The server's id, and what concerns the adapter's data as a whole."""
+"""The server id, and operations on all of the adapter's data."""
 
 from __future__ import annotations
 
@@ -11,12 +11,18 @@ _SERVER = "server"  # the id of the document that holds the server's id
 
 
 class Security(Store):
-    """The server's id, drop, and the locks that are not needed."""
+    """The server id, drop(), and the interface's lock methods, which do nothing."""
 
     def set_server_id(self, old_server_id: str, new_server_id: str) -> None:
-        """Set the first id (old ""), or replace the old one if it is the one that is set.
+        """Set or replace the server id.
 
-        Raises DuplicateKeyError for a first id when one is set.
+        Args:
+            old_server_id: The current id, or `""` to set the first one. If it is any other id,
+                nothing changes.
+            new_server_id: The new id.
+
+        Raises:
+            DuplicateKeyError: If `old_server_id` is `""` and an id is already set.
         """
         data = self._data
         check_texts(old_server_id=old_server_id, new_server_id=new_server_id)
@@ -31,17 +37,21 @@ class Security(Store):
             raise DuplicateKeyError("a server id already exists") from None
 
     def get_server_id(self) -> str:
-        """The server's id. Raises NotFoundError when none was set."""
+        """Return the server id.
+
+        Raises:
+            NotFoundError: If no id is set.
+        """
         document = self._data.security.get(_SERVER)
         if document is None:
-            raise NotFoundError("no server id was set")
+            raise NotFoundError("no server id is set. Call set_server_id() first")
         id: str = document["value"]
         return id
 
     def drop(self) -> None:
-        """Remove all of the adapter's data as one step; the adapter is empty then, and usable.
+        """Remove all of the adapter's data. The adapter remains usable.
 
-        Its counters go on, so that no number is given twice.
+        Its counters are kept, so sequence numbers are never reused.
         """
 
         def step(run: Step) -> None:
@@ -54,14 +64,18 @@ class Security(Store):
         self._atomically(step)
 
     def is_enabled(self) -> bool:
-        """True: the adapter is in use."""
+        """Return True. Exists for compatibility with the ColonyOS interface."""
         _ = self._data
         return True
 
     def lock(self, timeout: int) -> None:
-        """Nothing: every method is one atomic step without it."""
+        """Do nothing. The adapter's methods are atomic without a lock.
+
+        Args:
+            timeout: Ignored.
+        """
         _ = self._data
 
     def unlock(self) -> None:
-        """Nothing, as lock()."""
+        """Do nothing, like `lock`."""
         _ = self._data

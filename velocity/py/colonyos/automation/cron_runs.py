@@ -1,7 +1,6 @@
-"""What the server does with crons: starting the workflows whose time has come.
+"""Starts the workflows of crons that are due, as the ColonyOS server does.
 
-A workflow is submitted and its cron set to the next time as one step, so that any number of callers
-at once start it once.
+One transaction submits the workflow and sets the next run, so concurrent callers start it once.
 """
 
 from __future__ import annotations
@@ -26,15 +25,22 @@ from velocity.py.colonyos.workflows.workflows import new_workflow, start_each
 
 
 class CronRuns(Store):
-    """The server's steps with crons."""
+    """The server's operations on crons."""
 
     def run_crons(self, now: datetime | None = None) -> list[ProcessGraph]:
-        """Start the crons whose time has come, and return what was started. Call it once a second.
+        """Start the workflows of all crons that are due. Call it about once per second.
 
-        The first look at a cron only sets its nextrun. now: an aware time, None: the clock's; its
-        zone is that of expressions that name none. Any number may call it at once. A cron that
-        fails, such as by a bad expression or workflowspec, stays as it is and does not stop the
-        others. The first such error is raised after all had their turn.
+        For a cron without a `nextrun`, the call only sets it. Each start is a separate transaction,
+        and concurrent callers start a workflow once. A cron with an invalid expression or
+        `workflowspec` is left unchanged and does not stop the others. The first error is raised
+        after all crons are processed.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time in UTC. Its time zone
+                applies to expressions that do not specify one.
+
+        Returns:
+            The graphs that were started.
         """
         data = self._data
         moment = clock() if now is None else now
@@ -50,11 +56,20 @@ class CronRuns(Store):
         return start_each(data.crons, start)
 
     def run_cron(self, cron_id: str, now: datetime | None = None) -> ProcessGraph | None:
-        """Start one cron's workflow at once, whatever its nextrun, which is counted from then.
+        """Start a cron's workflow immediately, and schedule the next run from now.
 
-        None: nothing was started, for the cron waits for its workflow before this one, which goes
-        on or was cancelled. now: as run_crons has it. Raises NotFoundError, and what is wrong with
-        its expression or its workflowspec.
+        Args:
+            cron_id: The cron's id.
+            now: As for `run_crons`.
+
+        Returns:
+            The graph, or None if `waitforprevprocessgraph` is set and the previous graph is
+            unfinished or cancelled.
+
+        Raises:
+            NotFoundError: If the cron does not exist.
+            QueryError: If its expression is invalid.
+            SchemaError: If its `workflowspec` is invalid.
         """
         data = self._data
         check_text(cron_id, "cron_id")
@@ -64,14 +79,14 @@ class CronRuns(Store):
         def step(run: Step) -> ProcessGraph | None:
             found = run.get("crons", cron_id)
             if found is None:
-                raise NotFoundError(f"there is no cron {cron_id!r}")
+                raise NotFoundError(f"cron {cron_id!r} does not exist")
             return _start(data, run, cron_of(found), moment)
 
         return self._atomically(step)
 
 
 def _look(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:
-    """Look at a cron: set its first time, or start it if its time has come and nothing bars it."""
+    """Set a cron's first run time, or start its workflow if it is due."""
     found = step.get("crons", id)
     if found is None:
         return None
@@ -107,9 +122,9 @@ def _start(data: Data, step: Step, cron: Cron, moment: datetime) -> ProcessGraph
 
 
 def _output(step: Step, graph: Document) -> list[Any]:
-    """Concatenate the outputs of a graph's leaves, in the order of a walk from its roots.
+    """Concatenate the outputs of a graph's leaves, in traversal order.
 
-    Processes may be gone, which retention removes apart from their graph: those are passed over.
+    Missing processes are skipped, because retention may remove them before their graph.
     """
     output: list[Any] = []
     met: set[str] = set()

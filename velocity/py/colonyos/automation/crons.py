@@ -1,8 +1,4 @@
-"""Crons: workflows that start by the clock.
-
-Only the records are here; what the server does once a second, starting what is due, is in
-cron_runs.py.
-"""
+"""The storage of crons, which are scheduled workflows. cron_runs.py starts them."""
 
 from __future__ import annotations
 
@@ -48,24 +44,34 @@ class Crons(Store):
     """Crons, unique by id and by name in their colony."""
 
     def add_cron(self, cron: Cron) -> None:
-        """Add a cron as it is, but for checkerperiod, which is not stored.
+        """Add a cron. If several callers add the same name concurrently, one succeeds.
 
-        An empty id becomes a new one. Of many of one name at once exactly one is added. Raises
-        SchemaError, and DuplicateKeyError for an id or a name in the colony that is taken.
+        Args:
+            cron: The cron. An empty `cronid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
         checked(cron, Cron, "cron")
         id = id_or_new(cron.cronid, "cron.cronid")
         fields: dict[str, Any] = {name: getattr(cron, name) for name in _STORED}
         fields["sequence"] = data.sequence.next()
-        what = f"a cron {cron.name!r} of colony {cron.colonyname!r} or of id {id!r}"
+        what = f"a cron named {cron.name!r} in colony {cron.colonyname!r} or with id {id!r}"
         insert_once(data.crons, id, fields, what)
         cron.cronid = id
 
     def update_cron(
         self, cron_id: str, next_run: datetime, last_run: datetime, last_process_graph_id: str
     ) -> None:
-        """Set nextrun, lastrun and prevprocessgraphid."""
+        """Set a cron's `nextrun`, `lastrun` and `prevprocessgraphid`.
+
+        Args:
+            cron_id: The cron's id.
+            next_run: The time of the next run.
+            last_run: The time of the last run.
+            last_process_graph_id: The id of the graph that the last run submitted.
+        """
         data = self._data
         check_texts(cron_id=cron_id, last_process_graph_id=last_process_graph_id)
         run = {
@@ -76,41 +82,76 @@ class Crons(Store):
         data.crons.update_where({"_id": cron_id}, run)
 
     def get_cron_by_id(self, cron_id: str) -> Cron | None:
-        """The cron, None when absent."""
+        """Return the cron with this id, or None.
+
+        Args:
+            cron_id: The cron's id.
+        """
         found = by_id(self._data.crons, cron_id)
         return None if found is None else cron_of(found)
 
     def get_cron_by_name(self, colony_name: str, cron_name: str) -> Cron | None:
-        """The cron of that name in the colony, None when absent."""
+        """Return the colony's cron with this name, or None.
+
+        Args:
+            colony_name: The colony's name.
+            cron_name: The cron's name.
+        """
         found = first_where(self._data.crons, {"colonyname": colony_name, "name": cron_name})
         return None if found is None else cron_of(found)
 
     def find_crons_by_colony_name(self, colony_name: str, count: int) -> list[Cron]:
-        """The colony's first `count` crons, in the order of adding. Raises QueryError."""
+        """Return a colony's first `count` crons.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _crons(self._data, colony_name, checked_count(count))
 
     def get_crons(self, colony_name: str) -> list[Cron]:
-        """The colony's crons, in the order of adding."""
+        """Return a colony's crons.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _crons(self._data, colony_name, None)
 
     def find_all_crons(self) -> list[Cron]:
-        """The crons of all colonies, in the order of adding."""
+        """Return the crons of all colonies."""
         return [cron_of(each) for each in self._data.crons.find({}, sort="sequence")]
 
     def count_crons_by_colony_name(self, colony_name: str) -> int:
-        """How many crons the colony has."""
+        """Return the number of a colony's crons.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.crons, {"colonyname": colony_name})
 
     def remove_cron_by_id(self, cron_id: str) -> None:
-        """Remove the cron; what it started goes on."""
+        """Remove a cron. Workflows that it started continue.
+
+        Args:
+            cron_id: The cron's id.
+        """
         remove_where(self._data.crons, {"_id": cron_id})
 
     def remove_cron_by_name(self, colony_name: str, cron_name: str) -> None:
-        """Remove the cron of that name in the colony; what it started goes on."""
+        """Remove the colony's cron with this name. Workflows that it started continue.
+
+        Args:
+            colony_name: The colony's name.
+            cron_name: The cron's name.
+        """
         remove_where(self._data.crons, {"colonyname": colony_name, "name": cron_name})
 
     def remove_all_crons_by_colony_name(self, colony_name: str) -> None:
-        """Remove the colony's crons; what they started goes on."""
+        """Remove a colony's crons. Workflows that they started continue.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.crons, {"colonyname": colony_name})
 
 

@@ -19,38 +19,62 @@ class GeneratorArgs(Store):
     """Queues of arguments. A queue's generator need not exist."""
 
     def add_generator_arg(self, generator_arg: GeneratorArg) -> None:
-        """Put an argument at the end of its generator's queue.
+        """Append an argument to its generator's queue. The generator need not exist.
 
-        An empty id becomes a new one. Raises SchemaError, and DuplicateKeyError for an id that is
-        taken.
+        Args:
+            generator_arg: The argument. An empty `id` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id already exists.
         """
         data = self._data
         checked(generator_arg, GeneratorArg, "generator_arg")
         id = id_or_new(generator_arg.id, "generator_arg.id")
         fields = arg_fields(data, generator_arg)
-        insert_once(data.generatorargs, id, fields, f"a generator arg of id {id!r}")
+        insert_once(data.generatorargs, id, fields, f"generator argument {id!r}")
         generator_arg.id = id
 
     def get_generator_args(self, generator_id: str, count: int) -> list[GeneratorArg]:
-        """The first `count` arguments of the queue, oldest first. Raises QueryError."""
+        """Return the first `count` arguments in a generator's queue, oldest first.
+
+        Args:
+            generator_id: The generator's id.
+            count: The maximum number of results.
+        """
         args, most = self._data.generatorargs, checked_count(count)
         found = all_where(args, {"generatorid": generator_id}, "sequence", most)
         return [_arg(each) for each in found]
 
     def count_generator_args(self, generator_id: str) -> int:
-        """How many arguments the queue holds."""
+        """Return the number of arguments in a generator's queue.
+
+        Args:
+            generator_id: The generator's id.
+        """
         return count_where(self._data.generatorargs, {"generatorid": generator_id})
 
     def remove_generator_arg_by_id(self, generator_args_id: str) -> None:
-        """Take one argument out of its queue."""
+        """Remove one argument from its queue.
+
+        Args:
+            generator_args_id: The argument's id.
+        """
         remove_where(self._data.generatorargs, {"_id": generator_args_id})
 
     def remove_all_generator_args_by_generator_id(self, generator_id: str) -> None:
-        """Empty the queue."""
+        """Remove all arguments from a generator's queue.
+
+        Args:
+            generator_id: The generator's id.
+        """
         remove_where(self._data.generatorargs, {"generatorid": generator_id})
 
     def remove_all_generator_args_by_colony_name(self, colony_name: str) -> None:
-        """Remove all arguments that bear the colony's name."""
+        """Remove all generator arguments of a colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.generatorargs, {"colonyname": colony_name})
 
 

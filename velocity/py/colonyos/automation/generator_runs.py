@@ -1,7 +1,7 @@
-"""What the server does with generators: packing arguments and submitting the workflows due.
+"""Queues generator arguments and submits the due workflows, as the ColonyOS server does.
 
-Each workflow is submitted, its arguments taken out of the queue and the run noted as one step, so
-that any number of callers at once submit it once.
+One transaction submits a workflow, removes its arguments and records the run, so concurrent callers
+submit it once.
 """
 
 from __future__ import annotations
@@ -25,12 +25,17 @@ from velocity.py.colonyos.workflows.workflows import new_workflow, start_each
 
 
 class GeneratorRuns(Store):
-    """The server's steps with generators."""
+    """The server's operations on generators."""
 
     def pack_generator(self, generator_id: str, arg: str) -> None:
-        """Put an argument into the generator's queue, noting the time if it is the first ever.
+        """Append an argument to a generator's queue, and set `firstpack` if it is not set.
 
-        Raises NotFoundError.
+        Args:
+            generator_id: The generator's id.
+            arg: The argument.
+
+        Raises:
+            NotFoundError: If the generator does not exist.
         """
         data = self._data
         check_texts(generator_id=generator_id, arg=arg)
@@ -38,7 +43,7 @@ class GeneratorRuns(Store):
         def pack(step: Step) -> None:
             found = step.get("generators", generator_id) if generator_id else None
             if found is None:
-                raise NotFoundError(f"no generator has the id {generator_id!r}")
+                raise NotFoundError(f"generator {generator_id!r} does not exist")
             if found["firstpack"] == ZERO_TIME:
                 step.update("generators", generator_id, {"firstpack": clock()})
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
@@ -47,11 +52,17 @@ class GeneratorRuns(Store):
         self._atomically(pack)
 
     def run_generators(self, now: datetime | None = None) -> list[ProcessGraph]:
-        """Submit the workflows that are due, and return them. Call it about once a second.
+        """Submit the workflows of all generators that are due. Call it about once per second.
 
-        now: an aware time, None: the clock's. Any number may call it at once. A generator that
-        fails, such as by a bad workflowspec, keeps its arguments and does not stop the others. The
-        first such error is raised after all had their turn.
+        Each submission is a separate transaction, and concurrent callers submit a workflow once. A
+        generator with an invalid `workflowspec` keeps its arguments and does not stop the others.
+        The first error is raised after all generators are processed.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time.
+
+        Returns:
+            The graphs that were submitted.
         """
         data = self._data
         moment = clock() if now is None else utc(now, "now")
@@ -61,14 +72,14 @@ class GeneratorRuns(Store):
             for _ in range(generator_of(document).due(count, moment)):
                 graph = self._atomically(partial(_submit, data, document.id, moment))
                 if graph is None:
-                    return  # another caller was quicker
+                    return  # another caller has submitted it
                 yield graph
 
         return start_each(data.generators, start)
 
 
 def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:
-    """One workflow of a generator, if one is due."""
+    """Submit one workflow of a generator, if one is due."""
     found = step.get("generators", id)
     if found is None:
         return None

@@ -1,7 +1,6 @@
-"""Generators of workflows: what starts a workflow for every so many arguments packed.
+"""The storage of generators, which start a workflow for each batch of queued arguments.
 
-The arguments wait in queues of their own: generator_args.py. What the server does once a second,
-submitting what is due, is in generator_runs.py.
+generator_args.py stores the arguments, and generator_runs.py submits the workflows.
 """
 
 from __future__ import annotations
@@ -49,23 +48,31 @@ class Generators(Store):
     """Generators, unique by id and by name in their colony."""
 
     def add_generator(self, generator: Generator) -> None:
-        """Add a generator that has neither packed nor run: firstpack and lastrun are ZERO_TIME.
+        """Add a generator, with `firstpack` and `lastrun` stored as `ZERO_TIME`.
 
-        An empty id becomes a new one. queuesize and checkerperiod are not stored. Raises
-        SchemaError, and DuplicateKeyError for an id or a name in the colony that is taken.
+        Args:
+            generator: The generator. An empty `generatorid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
         checked(generator, Generator, "generator")
         id = id_or_new(generator.generatorid, "generator.generatorid")
         fields = _fields(generator)
         fields.update(firstpack=ZERO_TIME, lastrun=ZERO_TIME, sequence=data.sequence.next())
-        insert_once(data.generators, id, fields, f"{_named(generator)} or of id {id!r}")
+        insert_once(data.generators, id, fields, f"{_named(generator)} or with id {id!r}")
         generator.generatorid = id
 
     def update_generator(self, generator: Generator) -> None:
-        """Replace the generator of this id, firstpack and lastrun included.
+        """Replace a generator, including `firstpack` and `lastrun`.
 
-        Raises SchemaError, NotFoundError, and DuplicateKeyError for a name that is taken.
+        Args:
+            generator: The new version, identified by `generatorid`.
+
+        Raises:
+            NotFoundError: If the generator does not exist.
+            DuplicateKeyError: If another generator in the colony has the name.
         """
         data = self._data
         checked(generator, Generator, "generator")
@@ -75,53 +82,102 @@ class Generators(Store):
             raise DuplicateKeyError(f"{_named(generator)} already exists") from None
 
     def set_generator_last_run(self, generator_id: str) -> None:
-        """Say that it ran now. Raises NotFoundError."""
+        """Set a generator's `lastrun` to now.
+
+        Args:
+            generator_id: The generator's id.
+
+        Raises:
+            NotFoundError: If the generator does not exist.
+        """
         update_by_id(self._data.generators, generator_id, {"lastrun": now()}, "generator")
 
     def set_generator_first_pack(self, generator_id: str) -> None:
-        """Say that the first argument was packed now. Raises NotFoundError."""
+        """Set a generator's `firstpack` to now.
+
+        Args:
+            generator_id: The generator's id.
+
+        Raises:
+            NotFoundError: If the generator does not exist.
+        """
         update_by_id(self._data.generators, generator_id, {"firstpack": now()}, "generator")
 
     def get_generator_by_id(self, generator_id: str) -> Generator | None:
-        """The generator, None when absent."""
+        """Return the generator with this id, or None.
+
+        Args:
+            generator_id: The generator's id.
+        """
         found = by_id(self._data.generators, generator_id)
         return None if found is None else generator_of(found)
 
     def get_generator_by_name(self, colony_name: str, name: str) -> Generator | None:
-        """The generator of that name in the colony, None when absent."""
+        """Return the colony's generator with this name, or None.
+
+        Args:
+            colony_name: The colony's name.
+            name: The generator's name.
+        """
         found = first_where(self._data.generators, {"colonyname": colony_name, "name": name})
         return None if found is None else generator_of(found)
 
     def find_generators_by_colony_name(self, colony_name: str, count: int) -> list[Generator]:
-        """The colony's first `count` generators, in the order of adding. Raises QueryError."""
+        """Return a colony's first `count` generators.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _generators(self._data, colony_name, checked_count(count))
 
     def get_generators(self, colony_name: str) -> list[Generator]:
-        """The colony's generators, in the order of adding."""
+        """Return a colony's generators.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _generators(self._data, colony_name, None)
 
     def find_all_generators(self) -> list[Generator]:
-        """The generators of all colonies, in the order of adding."""
+        """Return the generators of all colonies."""
         return [generator_of(each) for each in self._data.generators.find({}, sort="sequence")]
 
     def count_generators_by_colony_name(self, colony_name: str) -> int:
-        """How many generators the colony has."""
+        """Return the number of a colony's generators.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.generators, {"colonyname": colony_name})
 
     def remove_generator_by_id(self, generator_id: str) -> None:
-        """Remove the generator and all arguments in its queue."""
+        """Remove the generator and all arguments in its queue.
+
+        Args:
+            generator_id: The generator's id.
+        """
         _ = self._data
         check_text(generator_id, "generator_id")
         self._atomically(lambda step: _remove(step, _id=generator_id))
 
     def remove_generator_by_name(self, colony_name: str, generator_name: str) -> None:
-        """Remove the generator of that name in the colony, and all arguments in its queue."""
+        """Remove the generator of that name in the colony, and all arguments in its queue.
+
+        Args:
+            colony_name: The colony's name.
+            generator_name: The generator's name.
+        """
         _ = self._data
         check_texts(colony_name=colony_name, generator_name=generator_name)
         self._atomically(lambda step: _remove(step, colonyname=colony_name, name=generator_name))
 
     def remove_all_generators_by_colony_name(self, colony_name: str) -> None:
-        """Remove the colony's generators and all arguments in their queues."""
+        """Remove the colony's generators and all arguments in their queues.
+
+        Args:
+            colony_name: The colony's name.
+        """
         _ = self._data
         check_text(colony_name, "colony_name")
         self._atomically(lambda step: remove_generators_of(step, colony_name))
@@ -152,4 +208,4 @@ def _fields(generator: Generator) -> dict[str, Any]:
 
 
 def _named(generator: Generator) -> str:
-    return f"a generator {generator.name!r} of colony {generator.colonyname!r}"
+    return f"a generator named {generator.name!r} in colony {generator.colonyname!r}"

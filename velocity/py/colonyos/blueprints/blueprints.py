@@ -1,7 +1,7 @@
-"""Blueprints: what executors are to keep in being.
+"""Blueprints: desired states that executors reconcile.
 
-A namespace is the colony's name in the metadata; blueprints do not go with a colony. The status is
-kept apart from the rest, so that reporting it and changing the blueprint do not undo each other.
+The namespace is the colony name in the metadata. Removing a colony keeps its blueprints. The status
+is stored in a separate field, so that a status update cannot overwrite the rest.
 """
 
 from __future__ import annotations
@@ -37,22 +37,29 @@ class Blueprints(Store):
     """Blueprints, unique by id and by name in their namespace."""
 
     def add_blueprint(self, blueprint: Blueprint) -> None:
-        """Add a blueprint; an empty id becomes a new one.
+        """Add a blueprint.
 
-        Raises SchemaError, and DuplicateKeyError for an id or a name in the namespace that is
-        taken.
+        Args:
+            blueprint: The blueprint. An empty `blueprintid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id, or the name in the namespace, already exists.
         """
         data = self._data
         checked(blueprint, Blueprint, "blueprint")
         id = id_or_new(blueprint.blueprintid, "blueprint.blueprintid")
         fields = {**_fields(blueprint), "sequence": data.sequence.next()}
-        insert_once(data.blueprints, id, fields, f"{_named(blueprint)} or of id {id!r}")
+        insert_once(data.blueprints, id, fields, f"{_named(blueprint)} or with id {id!r}")
         blueprint.blueprintid = id
 
     def update_blueprint(self, blueprint: Blueprint) -> None:
-        """Replace the blueprint of this id, status and generation included.
+        """Replace a blueprint, including its status and generation.
 
-        Raises SchemaError, and DuplicateKeyError for a name that is taken.
+        Args:
+            blueprint: The new version, identified by `blueprintid`.
+
+        Raises:
+            DuplicateKeyError: If another blueprint in the namespace has the name.
         """
         data = self._data
         checked(blueprint, Blueprint, "blueprint")
@@ -64,42 +71,75 @@ class Blueprints(Store):
             raise DuplicateKeyError(f"{_named(blueprint)} already exists") from None
 
     def update_blueprint_status(self, id: str, status: dict[str, Any]) -> None:
-        """Replace the status and nothing else. Raises SchemaError, NotFoundError."""
+        """Replace only the status of a blueprint.
+
+        Args:
+            id: The blueprint's id.
+            status: The new status, as JSON values.
+
+        Raises:
+            NotFoundError: If the blueprint does not exist.
+        """
         data = self._data
         update_by_id(data.blueprints, id, {"status": _status(status)}, "blueprint")
 
     def get_blueprint_by_id(self, id: str) -> Blueprint | None:
-        """The blueprint, None when absent."""
+        """Return the blueprint with this id, or None.
+
+        Args:
+            id: The blueprint's id.
+        """
         found = by_id(self._data.blueprints, id)
         return None if found is None else _blueprint(found)
 
     def get_blueprint_by_name(self, namespace: str, name: str) -> Blueprint | None:
-        """The blueprint of that name in the namespace, None when absent."""
+        """Return the blueprint with this name in the namespace, or None.
+
+        Args:
+            namespace: The colony name in the metadata.
+            name: The blueprint's name.
+        """
         found = first_where(self._data.blueprints, {"namespace": namespace, "name": name})
         return None if found is None else _blueprint(found)
 
     def get_blueprints(self) -> list[Blueprint]:
-        """All blueprints, by namespace, then name."""
+        """Return all blueprints, sorted by namespace, then name."""
         return _blueprints(self._data, _BY_NAMESPACE)
 
     def get_blueprints_by_namespace(self, namespace: str) -> list[Blueprint]:
-        """The namespace's blueprints, by name."""
+        """Return a namespace's blueprints, sorted by name.
+
+        Args:
+            namespace: The colony name in the metadata.
+        """
         return _blueprints(self._data, _BY_NAME, namespace=namespace)
 
     def get_blueprints_by_kind(self, kind: str) -> list[Blueprint]:
-        """The blueprints of a kind, by namespace, then name."""
+        """Return the blueprints of a kind, sorted by namespace, then name.
+
+        Args:
+            kind: The blueprint kind.
+        """
         return _blueprints(self._data, _BY_NAMESPACE, kind=kind)
 
     def get_blueprints_by_namespace_and_kind(self, namespace: str, kind: str) -> list[Blueprint]:
-        """The namespace's blueprints of a kind, by name."""
+        """Return a namespace's blueprints of a kind, sorted by name.
+
+        Args:
+            namespace: The colony name in the metadata.
+            kind: The blueprint kind.
+        """
         return _blueprints(self._data, _BY_NAME, namespace=namespace, kind=kind)
 
     def get_blueprints_by_namespace_kind_and_location(
         self, namespace: str, kind: str, location_name: str
     ) -> list[Blueprint]:
-        """The namespace's blueprints of a kind at a location, by name.
+        """Return a namespace's blueprints of a kind at a location, sorted by name.
 
-        location_name: upper and lower case alike; "" stands for any location and none.
+        Args:
+            namespace: The colony name in the metadata.
+            kind: The kind.
+            location_name: The location, ignoring case. `""` does not filter by location.
         """
         data = self._data
         check_text(location_name, "location_name")
@@ -107,23 +147,40 @@ class Blueprints(Store):
         return _blueprints(data, _BY_NAME, namespace=namespace, kind=kind, **at)
 
     def remove_blueprint_by_id(self, id: str) -> None:
-        """Remove the blueprint; its history stays."""
+        """Remove a blueprint. Its history remains.
+
+        Args:
+            id: The blueprint's id.
+        """
         remove_where(self._data.blueprints, {"_id": id})
 
     def remove_blueprint_by_name(self, namespace: str, name: str) -> None:
-        """Remove the blueprint of that name in the namespace; its history stays."""
+        """Remove the blueprint with this name in the namespace. Its history remains.
+
+        Args:
+            namespace: The colony name in the metadata.
+            name: The blueprint's name.
+        """
         remove_where(self._data.blueprints, {"namespace": namespace, "name": name})
 
     def remove_blueprints_by_namespace(self, namespace: str) -> None:
-        """Remove the namespace's blueprints; their history stays."""
+        """Remove a namespace's blueprints. Their history remains.
+
+        Args:
+            namespace: The colony name in the metadata.
+        """
         remove_where(self._data.blueprints, {"namespace": namespace})
 
     def count_blueprints(self) -> int:
-        """How many blueprints there are."""
+        """Return the number of blueprints."""
         return len(self._data.blueprints)
 
     def count_blueprints_by_namespace(self, namespace: str) -> int:
-        """How many blueprints the namespace has."""
+        """Return the number of a namespace's blueprints.
+
+        Args:
+            namespace: The colony name in the metadata.
+        """
         return count_where(self._data.blueprints, {"namespace": namespace})
 
 
@@ -157,4 +214,4 @@ def _blueprint(document: Document) -> Blueprint:
 
 def _named(blueprint: Blueprint) -> str:
     metadata = blueprint.metadata
-    return f"a blueprint {metadata.name!r} of namespace {metadata.colonyname!r}"
+    return f"a blueprint named {metadata.name!r} in namespace {metadata.colonyname!r}"

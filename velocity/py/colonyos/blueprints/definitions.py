@@ -32,23 +32,30 @@ class BlueprintDefinitions(Store):
     """Definitions, unique by id and by name in their namespace."""
 
     def add_blueprint_definition(self, sd: BlueprintDefinition) -> None:
-        """Add a definition. An empty ID is replaced by a new one.
+        """Add a blueprint definition.
 
-        Raises SchemaError, and DuplicateKeyError if the ID, or the name in the namespace, already
-        exists.
+        Args:
+            sd: The definition. An empty `blueprintdefinitionid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id, or the name in the namespace, already exists.
         """
         data = self._data
         checked(sd, BlueprintDefinition, "sd")
         id = id_or_new(sd.blueprintdefinitionid, "sd.blueprintdefinitionid")
         fields = {**_fields(sd), "sequence": data.sequence.next()}
-        what = f"{_description(sd)} or of id {id!r}"
+        what = f"{_description(sd)} or with id {id!r}"
         insert_once(data.blueprintdefinitions, id, fields, what)
         sd.blueprintdefinitionid = id
 
     def update_blueprint_definition(self, sd: BlueprintDefinition) -> None:
-        """Replace the definition with this ID.
+        """Replace a blueprint definition.
 
-        Raises SchemaError, and DuplicateKeyError if the name already exists.
+        Args:
+            sd: The new version, identified by `blueprintdefinitionid`.
+
+        Raises:
+            DuplicateKeyError: If another definition in the namespace has the name.
         """
         data = self._data
         checked(sd, BlueprintDefinition, "sd")
@@ -60,20 +67,33 @@ class BlueprintDefinitions(Store):
             raise DuplicateKeyError(f"{_description(sd)} already exists") from None
 
     def get_blueprint_definition_by_id(self, id: str) -> BlueprintDefinition | None:
-        """Return the definition with this ID, or None."""
+        """Return the definition with this id, or None.
+
+        Args:
+            id: The definition's id.
+        """
         found = by_id(self._data.blueprintdefinitions, id)
         return None if found is None else _definition(found)
 
     def get_blueprint_definition_by_name(
         self, namespace: str, name: str
     ) -> BlueprintDefinition | None:
-        """Return the definition with this name in the namespace, or None."""
+        """Return the definition with this name in the namespace, or None.
+
+        Args:
+            namespace: The colony name in the metadata.
+            name: The definition's name.
+        """
         definitions = self._data.blueprintdefinitions
         found = first_where(definitions, {"namespace": namespace, "name": name})
         return None if found is None else _definition(found)
 
     def get_blueprint_definition_by_kind(self, kind: str) -> BlueprintDefinition | None:
-        """Return the oldest definition of this kind in any namespace, or None."""
+        """Return the oldest definition of this kind in any namespace, or None.
+
+        Args:
+            kind: The blueprint kind.
+        """
         found = all_where(self._data.blueprintdefinitions, {"kind": kind}, "sequence", 1)
         return _definition(found[0]) if found else None
 
@@ -82,19 +102,36 @@ class BlueprintDefinitions(Store):
         return _definitions(self._data)
 
     def get_blueprint_definitions_by_namespace(self, namespace: str) -> list[BlueprintDefinition]:
-        """Return the namespace's definitions, sorted by name."""
+        """Return the namespace's definitions, sorted by name.
+
+        Args:
+            namespace: The colony name in the metadata.
+        """
         return _definitions(self._data, namespace=namespace)
 
     def get_blueprint_definitions_by_group(self, group: str) -> list[BlueprintDefinition]:
-        """Return the definitions of a group in any namespace, sorted by name."""
+        """Return the definitions of a group in any namespace, sorted by name.
+
+        Args:
+            group: The API group.
+        """
         return _definitions(self._data, group=group)
 
     def remove_blueprint_definition_by_id(self, id: str) -> None:
-        """Remove the definition; its blueprints stay."""
+        """Remove the definition; its blueprints stay.
+
+        Args:
+            id: The definition's id.
+        """
         remove_where(self._data.blueprintdefinitions, {"_id": id})
 
     def remove_blueprint_definition_by_name(self, namespace: str, name: str) -> None:
-        """Remove the definition of that name in the namespace; its blueprints stay."""
+        """Remove the definition of that name in the namespace; its blueprints stay.
+
+        Args:
+            namespace: The colony name in the metadata.
+            name: The definition's name.
+        """
         remove_where(self._data.blueprintdefinitions, {"namespace": namespace, "name": name})
 
     def count_blueprint_definitions(self) -> int:
@@ -126,4 +163,4 @@ def _definition(document: Document) -> BlueprintDefinition:
 
 def _description(sd: BlueprintDefinition) -> str:
     metadata = sd.metadata
-    return f"a blueprint definition {metadata.name!r} of namespace {metadata.colonyname!r}"
+    return f"a blueprint definition named {metadata.name!r} in namespace {metadata.colonyname!r}"

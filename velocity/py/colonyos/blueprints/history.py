@@ -18,12 +18,16 @@ _NEWEST_FIRST = ["-timestamp", "-sequence"]
 
 
 class BlueprintHistories(Store):
-    """History entries, unique by ID."""
+    """History entries, unique by id."""
 
     def add_blueprint_history(self, history: BlueprintHistory) -> None:
-        """Add an entry. An empty ID is replaced by a new one.
+        """Add an entry to a blueprint's history.
 
-        Raises SchemaError, and DuplicateKeyError if the ID already exists.
+        Args:
+            history: The entry. An empty `historyid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id already exists.
         """
         data = self._data
         checked(history, BlueprintHistory, "history")
@@ -35,13 +39,15 @@ class BlueprintHistories(Store):
             "history": history.to_json(),
             "sequence": data.sequence.next(),
         }
-        insert_once(data.blueprinthistory, id, fields, f"a blueprint history of id {id!r}")
+        insert_once(data.blueprinthistory, id, fields, f"blueprint history entry {id!r}")
         history.historyid = id
 
     def get_blueprint_history(self, blueprint_id: str, limit: int) -> list[BlueprintHistory]:
-        """Return the blueprint's entries, newest first; for equal timestamps, last added first.
+        """Return a blueprint's history, newest first. For equal timestamps, last added first.
 
-        limit is the maximum number of entries; 0 or less returns all.
+        Args:
+            blueprint_id: The blueprint's id.
+            limit: The maximum number of entries. 0 or less returns all.
         """
         history = self._data.blueprinthistory
         most = limit if checked_int(limit, "limit") > 0 else None
@@ -51,7 +57,12 @@ class BlueprintHistories(Store):
     def get_blueprint_history_by_generation(
         self, blueprint_id: str, generation: int
     ) -> BlueprintHistory | None:
-        """Return the first entry that was added for this generation of the blueprint, or None."""
+        """Return the first entry that was added for this generation of the blueprint, or None.
+
+        Args:
+            blueprint_id: The blueprint's id.
+            generation: The generation.
+        """
         data = self._data
         check_text(blueprint_id, "blueprint_id")
         found = data.blueprinthistory.find_one(
@@ -61,7 +72,11 @@ class BlueprintHistories(Store):
         return None if found is None else _history(found)
 
     def remove_blueprint_history(self, blueprint_id: str) -> None:
-        """Remove all entries of the blueprint."""
+        """Remove all entries of the blueprint.
+
+        Args:
+            blueprint_id: The blueprint's id.
+        """
         remove_where(self._data.blueprinthistory, {"blueprintid": blueprint_id})
 
 

@@ -1,6 +1,6 @@
-"""Labels of files: paths such as /a/b, each with how many revisions lie under that very label.
+"""File labels: paths such as /a/b, each with its number of revisions.
 
-A label exists as long as a file has it. /d is not above /demo, but above /d/emo.
+A label exists while a file has it. /d is a parent of /d/emo, but not of /demo.
 """
 
 from __future__ import annotations
@@ -14,18 +14,26 @@ from velocity.py.colonyos.types.content import Label
 
 
 class FileLabels(Store):
-    """What labels a colony's files have."""
+    """Queries on the labels of a colony's files."""
 
     def get_file_labels(self, colony_name: str) -> list[Label]:
-        """All labels, sorted by name."""
+        """Return a colony's labels, sorted by name.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return _labels(data, {"colonyname": colony_name})
 
     def get_file_labels_by_name(self, colony_name: str, name: str, exact: bool) -> list[Label]:
-        """Labels that begin with a name, sorted.
+        """Return the colony's labels that start with `name`, sorted by name.
 
-        exact: only the label itself and those below it, and none if the label itself has no file.
+        Args:
+            colony_name: The colony's name.
+            name: A label or a prefix.
+            exact: If True, return only the label `name` and the labels below it, or nothing if no
+                file has the label `name` itself.
         """
         data = self._data
         check_texts(colony_name=colony_name, name=name)
@@ -37,13 +45,18 @@ class FileLabels(Store):
         return labels if labels and labels[0].name == name else []
 
     def get_file_label_by_name(self, colony_name: str, name: str) -> Label | None:
-        """That very label, None when no file has it."""
+        """Return the label with exactly this name, or None if no file has it.
+
+        Args:
+            colony_name: The colony's name.
+            name: The label's name.
+        """
         files = count_where(self._data.files, {"colonyname": colony_name, "label": name})
         return Label(name=name, files=files) if files else None
 
 
 def at_or_below(label: str) -> dict[str, str]:
-    """The range of labels that holds a label and those below it; few others lie in it."""
+    """Return a range that contains a label, the labels below it, and a few others."""
     return {"$gte": label, "$lt": label + chr(ord("/") + 1)}
 
 

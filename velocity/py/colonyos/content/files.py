@@ -1,8 +1,8 @@
-"""Files: what the revisions of each file are and where their bytes lie.
+"""File metadata: the revisions of each file and the location of their content.
 
-Files of one colony, label and name are revisions of one file; the newest has the highest
-`sequencenr`. That number comes from a counter of the database, which goes on over all colonies and
-never back. What is asked by label alone is in file_labels.py.
+Files with the same colony, label and name are revisions of one file. The newest has the highest
+`sequencenr`, which comes from one increasing counter for all colonies. Queries on labels are in
+file_labels.py.
 """
 
 from __future__ import annotations
@@ -31,10 +31,14 @@ class Files(Store):
     """Revisions of files."""
 
     def add_file(self, file: File) -> None:
-        """Add a file as the newest revision of its name under its label.
+        """Add a file as the newest revision of its label and name.
 
-        sequencenr and added are the database's, whatever the object says. An empty id becomes a
-        new one. Raises SchemaError, and DuplicateKeyError for an id that is taken.
+        Args:
+            file: The metadata. An empty `fileid` is replaced with a new id. `sequencenr` and
+                `added` are ignored, because the database assigns them.
+
+        Raises:
+            DuplicateKeyError: If the id already exists.
         """
         data = self._data
         checked(file, File, "file")
@@ -43,78 +47,161 @@ class Files(Store):
         fields["ref"] = checked(file.ref, Reference, "file.ref").to_json()
         fields["sequencenr"] = add_to_counter(data.security, FILES, 1)
         fields["added"] = now()
-        insert_once(data.files, id, fields, f"a file of id {id!r}")
+        insert_once(data.files, id, fields, f"a file with id {id!r}")
         file.fileid = id
 
     def get_file_by_id(self, colony_name: str, file_id: str) -> File | None:
-        """The colony's file of that id, None when absent."""
+        """Return the colony's file revision with this id, or None.
+
+        Args:
+            colony_name: The colony's name.
+            file_id: The revision's id.
+        """
         files = self._data.files
         check_text(colony_name, "colony_name")
         found = by_id(files, file_id)
         return _file(found) if found is not None and found["colonyname"] == colony_name else None
 
     def get_latest_file_by_name(self, colony_name: str, label: str, name: str) -> list[File]:
-        """A list of the newest revision, empty when there is none."""
+        """Return a list with the file's newest revision, or an empty list.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+            name: The file's name.
+        """
         return _revisions(self._data, colony_name, label, name, 1)
 
     def get_file_by_name(self, colony_name: str, label: str, name: str) -> list[File]:
-        """Every revision, the newest first."""
+        """Return all revisions of a file, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+            name: The file's name.
+        """
         return _revisions(self._data, colony_name, label, name, None)
 
     def get_files(self, colony_name: str) -> list[File]:
-        """Every revision of every file of the colony, in the order of adding."""
+        """Return all file revisions of a colony, like `get_files_by_colony_name`.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _added(self._data, colonyname=colony_name)
 
     def get_files_by_colony_name(self, colony_name: str) -> list[File]:
-        """Every revision of every file of the colony, in the order of adding."""
+        """Return all file revisions of a colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _added(self._data, colonyname=colony_name)
 
     def get_files_by_label(self, colony_name: str, label: str) -> list[File]:
-        """Every revision under that very label, in the order of adding."""
+        """Return all revisions with exactly this label.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+        """
         return _added(self._data, colonyname=colony_name, label=label)
 
     def get_files_by_name(self, colony_name: str, name: str) -> list[File]:
-        """Every revision of that name under any label, in the order of adding."""
+        """Return all revisions with this name, under any label.
+
+        Args:
+            colony_name: The colony's name.
+            name: The file's name.
+        """
         return _added(self._data, colonyname=colony_name, name=name)
 
     def get_filenames_by_label(self, colony_name: str, label: str) -> list[str]:
-        """The names under that very label, sorted, each once."""
+        """Return the distinct names of the files with exactly this label, sorted.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+        """
         return list(_newest(self._data, colony_name, label))
 
     def get_file_data_by_label(self, colony_name: str, label: str) -> list[FileData]:
-        """The newest revision of each name under that very label, sorted by name."""
+        """Return the newest revision of each file with exactly this label, sorted by name.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+        """
         return [_file_data(each) for each in _newest(self._data, colony_name, label).values()]
 
     def count_files(self, colony_name: str) -> int:
-        """How many revisions the colony has."""
+        """Return the number of a colony's file revisions, like `count_files_by_colony_name`.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.files, {"colonyname": colony_name})
 
     def count_files_by_colony_name(self, colony_name: str) -> int:
-        """How many revisions the colony has."""
+        """Return the number of a colony's file revisions.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.files, {"colonyname": colony_name})
 
     def count_files_with_label(self, colony_name: str, label: str) -> int:
-        """How many revisions there are under that very label."""
+        """Return the number of revisions with exactly this label.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+        """
         return count_where(self._data.files, {"colonyname": colony_name, "label": label})
 
     def remove_file_by_id(self, colony_name: str, file_id: str) -> None:
-        """Remove one revision."""
+        """Remove one revision of a file.
+
+        Args:
+            colony_name: The colony's name.
+            file_id: The revision's id.
+        """
         remove_where(self._data.files, {"_id": file_id, "colonyname": colony_name})
 
     def remove_file_by_name(self, colony_name: str, label: str, name: str) -> None:
-        """Remove every revision of one file."""
+        """Remove every revision of one file.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+            name: The file's name.
+        """
         remove_where(self._data.files, {"colonyname": colony_name, "label": label, "name": name})
 
     def remove_files_by_colony_name(self, colony_name: str) -> None:
-        """Remove every revision of every file of the colony."""
+        """Remove every revision of every file of the colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.files, {"colonyname": colony_name})
 
     def remove_files_by_label(self, colony_name: str, label: str) -> None:
-        """Remove every revision under that very label."""
+        """Remove all revisions with exactly this label.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label.
+        """
         remove_where(self._data.files, {"colonyname": colony_name, "label": label})
 
     def remove_files_by_name(self, colony_name: str, name: str) -> None:
-        """Remove every revision of that name under any label."""
+        """Remove every revision of that name under any label.
+
+        Args:
+            colony_name: The colony's name.
+            name: The file's name.
+        """
         remove_where(self._data.files, {"colonyname": colony_name, "name": name})
 
 

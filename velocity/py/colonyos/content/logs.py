@@ -1,8 +1,7 @@
-"""Logs: lines that processes and executors wrote, read by time.
+"""Log lines of processes and executors, ordered by time.
 
-`timestamp` is the writer's, an int, nanoseconds by convention; `added` is the database's and
-decides how far back a search goes and what retention removes. Lines with equal timestamps come in
-the order of adding.
+The writer supplies `timestamp`, an integer that is nanoseconds by convention. The database sets
+`added`, which searches and retention use. Lines with equal timestamps are in insertion order.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ _ASCENDING, _DESCENDING = ["timestamp", "sequence"], ["-timestamp", "-sequence"]
 
 
 class Logs(Store):
-    """Lines of logs. They have no ids, and their process and executor need not exist."""
+    """Log lines. They have no ids, and their process and executor need not exist."""
 
     def add_log(
         self,
@@ -41,7 +40,16 @@ class Logs(Store):
         *,
         added: datetime | None = None,
     ) -> None:
-        """Add a line. process_id may be "". added: an aware time, None: now. Raises SchemaError."""
+        """Add a log line.
+
+        Args:
+            process_id: The process's id, or `""`.
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            timestamp: The writer's time, by convention Unix time in nanoseconds.
+            msg: The text.
+            added: The timezone-aware datetime that searches and retention use. Defaults to now.
+        """
         self._data.logs.add(
             {
                 "processid": process_id,
@@ -55,45 +63,81 @@ class Logs(Store):
         )
 
     def get_logs_by_process_id(self, process_id: str, limit: int) -> list[Log]:
-        """The process's first `limit` lines by timestamp. Raises QueryError."""
+        """Return a process's first `limit` log lines, ordered by timestamp.
+
+        Args:
+            process_id: The process's id.
+            limit: The maximum number of results.
+        """
         return _lines(self._data, {"processid": process_id}, limit)
 
     def get_logs_by_executor(
         self, executor_name: str, limit: int, *, colony_name: str | None = None
     ) -> list[Log]:
-        """The first `limit` lines by timestamp of the colony's executor of that name.
+        """Return an executor's first log lines, ordered by timestamp.
 
-        colony_name: None means every colony's. Raises QueryError.
+        Args:
+            executor_name: The executor's name.
+            limit: The maximum number of results.
+            colony_name: The executor's colony. By default, executors of all colonies match.
         """
         return _lines(self._data, _of_executor(executor_name, colony_name), limit)
 
     def get_logs_by_process_id_since(self, process_id: str, limit: int, since: int) -> list[Log]:
-        """The process's first `limit` lines whose timestamp is above `since`. Raises QueryError."""
+        """Return a process's first `limit` log lines with a timestamp greater than `since`.
+
+        Args:
+            process_id: The process's id.
+            limit: The maximum number of results.
+            since: The exclusive lower bound of the timestamps.
+        """
         wanted = {"processid": process_id}
         return _lines(self._data, wanted, limit, checked_int(since, "since"))
 
     def get_logs_by_executor_since(
         self, executor_name: str, limit: int, since: int, *, colony_name: str | None = None
     ) -> list[Log]:
-        """As get_logs_by_executor, of the lines whose timestamp is above `since`."""
+        """Like `get_logs_by_executor`, for lines with a timestamp greater than `since`.
+
+        Args:
+            executor_name: The executor's name.
+            limit: The maximum number of results.
+            since: The exclusive lower bound of the timestamps.
+            colony_name: The executor's colony. By default, executors of all colonies match.
+        """
         wanted = _of_executor(executor_name, colony_name)
         return _lines(self._data, wanted, limit, checked_int(since, "since"))
 
     def get_logs_by_process_id_latest(self, process_id: str, limit: int) -> list[Log]:
-        """The process's last `limit` lines by timestamp, oldest first. Raises QueryError."""
+        """Return a process's last `limit` log lines by timestamp, oldest first.
+
+        Args:
+            process_id: The process's id.
+            limit: The maximum number of results.
+        """
         return _latest(self._data, {"processid": process_id}, limit)
 
     def get_logs_by_executor_latest(
         self, executor_name: str, limit: int, *, colony_name: str | None = None
     ) -> list[Log]:
-        """As get_logs_by_executor, but the last `limit` lines, oldest first."""
+        """Like `get_logs_by_executor`, but return the last `limit` lines, oldest first.
+
+        Args:
+            executor_name: The executor's name.
+            limit: The maximum number of results.
+            colony_name: The executor's colony. By default, executors of all colonies match.
+        """
         return _latest(self._data, _of_executor(executor_name, colony_name), limit)
 
     def search_logs(self, colony_name: str, text: str, days: int, count: int) -> list[Log]:
-        """The colony's first `count` lines that contain a text, in the order of adding.
+        """Return a colony's first log lines that contain a string, in insertion order.
 
-        text: as it stands, upper and lower case apart. days: only lines added within so many times
-        24 hours; 0 or fewer find nothing. Raises SchemaError, QueryError.
+        Args:
+            colony_name: The colony's name.
+            text: The string to find. It is case-sensitive and has no wildcards.
+            days: The maximum age of a line, in periods of 24 hours since it was added. 0 or less
+                finds nothing.
+            count: The maximum number of results.
         """
         data = self._data
         check_texts(colony_name=colony_name, text=text)
@@ -107,24 +151,36 @@ class Logs(Store):
         return [_log(each) for each in data.logs.find(wanted, sort="sequence", limit=most)]
 
     def count_logs(self, colony_name: str) -> int:
-        """How many lines the colony has."""
+        """Return the number of a colony's log lines.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.logs, {"colonyname": colony_name})
 
     def remove_logs_by_colony_name(self, colony_name: str) -> None:
-        """Remove the colony's lines."""
+        """Remove a colony's log lines.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.logs, {"colonyname": colony_name})
 
     def remove_logs_by_process_id(self, process_id: str) -> None:
-        """Remove the process's lines."""
+        """Remove a process's log lines.
+
+        Args:
+            process_id: The process's id.
+        """
         remove_where(self._data.logs, {"processid": process_id})
 
     def remove_all_logs(self) -> None:
-        """Remove the lines of all colonies."""
+        """Remove the log lines of all colonies."""
         self._data.logs.delete_where({})
 
 
 def _of_executor(name: str, colony_name: str | None) -> dict[str, Any]:
-    """The lines of a colony's executor; None: of every colony's."""
+    """Return the filter for an executor's lines, in any colony if colony_name is None."""
     named = {"executorname": name}
     return named if colony_name is None else {**named, "colonyname": colony_name}
 

@@ -1,6 +1,6 @@
-"""Snapshots: which files a label and the labels below it had at one moment, by their ids.
+"""Snapshots: the ids of the files at or below a label at one point in time.
 
-A snapshot stays as it is when its files are removed.
+Removing a file does not change a snapshot.
 """
 
 from __future__ import annotations
@@ -33,10 +33,18 @@ class Snapshots(Store):
     """Snapshots, unique by id and by name in their colony."""
 
     def create_snapshot(self, colony_name: str, label: str, name: str) -> Snapshot:
-        """Take a snapshot of the newest file of each name under a label and the labels below it.
+        """Create and return a snapshot of the newest revisions at or below a label.
 
-        One "/" at the end of the label is dropped. The ids are ordered by label, then name; there
-        are none if no file has that very label. Raises DuplicateKeyError for a name that is taken.
+        The file ids are ordered by label, then name. The snapshot is empty if no file has the label
+        itself.
+
+        Args:
+            colony_name: The colony's name.
+            label: The label. One trailing `/` is ignored.
+            name: The snapshot's name.
+
+        Raises:
+            DuplicateKeyError: If the name already exists in the colony.
         """
         data = self._data
         check_texts(colony_name=colony_name, label=label, name=name)
@@ -56,9 +64,14 @@ class Snapshots(Store):
         return snapshot
 
     def add_snapshot(self, snapshot: Snapshot) -> None:
-        """Add a snapshot as it is; an empty id becomes a new one, and added ZERO_TIME now.
+        """Add a snapshot with the file ids that it already contains.
 
-        Raises SchemaError, and DuplicateKeyError for an id or a name in the colony that is taken.
+        Args:
+            snapshot: The snapshot. An empty `snapshotid` is replaced with a new id. If `added` is
+                `ZERO_TIME`, the current time is stored.
+
+        Raises:
+            DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
         checked(snapshot, Snapshot, "snapshot")
@@ -66,68 +79,114 @@ class Snapshots(Store):
         fields = _fields(data, snapshot)
         if snapshot.added == ZERO_TIME:
             fields["added"] = now()
-        insert_once(data.snapshots, id, fields, f"{_named(snapshot)} or of id {id!r}")
+        insert_once(data.snapshots, id, fields, f"{_named(snapshot)} or with id {id!r}")
         snapshot.snapshotid = id
 
     def get_snapshot_by_id(self, colony_name: str, snapshot_id: str) -> Snapshot:
-        """The colony's snapshot of that id. Raises NotFoundError."""
+        """Return the colony's snapshot with this id.
+
+        Args:
+            colony_name: The colony's name.
+            snapshot_id: The snapshot's id.
+
+        Raises:
+            NotFoundError: If the snapshot does not exist.
+        """
         found = first_where(self._data.snapshots, {"_id": snapshot_id, "colonyname": colony_name})
         if found is None:
-            raise NotFoundError(f"colony {colony_name!r} has no snapshot of id {snapshot_id!r}")
+            raise NotFoundError(f"colony {colony_name!r} has no snapshot with id {snapshot_id!r}")
         return _snapshot(found)
 
     def get_snapshot_by_name(self, colony_name: str, name: str) -> Snapshot:
-        """The colony's snapshot of that name. Raises NotFoundError."""
+        """Return the colony's snapshot with this name.
+
+        Args:
+            colony_name: The colony's name.
+            name: The snapshot's name.
+
+        Raises:
+            NotFoundError: If the snapshot does not exist.
+        """
         found = first_where(self._data.snapshots, {"colonyname": colony_name, "name": name})
         if found is None:
-            raise NotFoundError(f"colony {colony_name!r} has no snapshot {name!r}")
+            raise NotFoundError(f"colony {colony_name!r} has no snapshot named {name!r}")
         return _snapshot(found)
 
     def get_snapshots_by_colony_name(self, colony_name: str) -> list[Snapshot]:
-        """The colony's snapshots, the newest first."""
+        """Return a colony's snapshots, newest first.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _snapshots(self._data, ["-added", "-sequence"], colony_name)
 
     def get_snapshots(self, colony_name: str) -> list[Snapshot]:
-        """The colony's snapshots, in the order of adding."""
+        """Return a colony's snapshots in insertion order.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return _snapshots(self._data, ["sequence"], colony_name)
 
     def count_snapshots_by_colony_name(self, colony_name: str) -> int:
-        """How many snapshots the colony has."""
+        """Return the number of a colony's snapshots.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_where(self._data.snapshots, {"colonyname": colony_name})
 
     def remove_snapshot_by_id(self, colony_name: str, snapshot_id: str) -> None:
-        """Remove the colony's snapshot of that id; its files stay."""
+        """Remove the colony's snapshot with this id. Its files remain.
+
+        Args:
+            colony_name: The colony's name.
+            snapshot_id: The snapshot's id.
+        """
         remove_where(self._data.snapshots, {"_id": snapshot_id, "colonyname": colony_name})
 
     def remove_snapshot_by_name(self, colony_name: str, name: str) -> None:
-        """Remove the colony's snapshot of that name; its files stay."""
+        """Remove the colony's snapshot with this name. Its files remain.
+
+        Args:
+            colony_name: The colony's name.
+            name: The snapshot's name.
+        """
         remove_where(self._data.snapshots, {"colonyname": colony_name, "name": name})
 
     def remove_snapshots_by_colony_name(self, colony_name: str) -> None:
-        """Remove the colony's snapshots; their files stay."""
+        """Remove a colony's snapshots. Their files remain.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.snapshots, {"colonyname": colony_name})
 
     def remove_all_snapshots_by_colony_name(self, colony_name: str) -> None:
-        """Remove the colony's snapshots; their files stay."""
+        """Remove a colony's snapshots, like `remove_snapshots_by_colony_name`.
+
+        Args:
+            colony_name: The colony's name.
+        """
         remove_where(self._data.snapshots, {"colonyname": colony_name})
 
 
 def _newest_files(data: Data, step: Step, colony_name: str, label: str) -> list[str]:
-    """The ids of a snapshot of the moment at which the number of the last file is read.
+    """Return a snapshot's file ids as of the moment when the file counter is read.
 
-    Files added later have higher numbers and are left out. Of files removed later those met are
-    found out by the transaction; others may be missed, which must not be when what came in their
-    place is left out. Each removal is a change by which the collection does not grow. Raises
-    ConflictError for it.
+    Files added later have higher numbers and are excluded. The transaction detects the later
+    removal of files that the query found. But the query may miss a removed file whose replacement
+    is also excluded. Such a removal shows as a change that does not grow the collection, and raises
+    ConflictError.
     """
     files = data.files
     changes, size = files.change_count, len(files)
     last = counter(data.security, FILES)
     wanted = {"colonyname": colony_name, "label": at_or_below(label), "sequencenr": {"$lte": last}}
     found = step.find_committed("files", wanted, sort=["label", "name", "sequencenr"])
-    grown = len(files) - size  # read before the changes are, and above after them
+    grown = len(files) - size  # sizes are read between the two reads of change_count
     if files.change_count - changes > grown:
-        raise ConflictError("files were removed while a snapshot was taken")
+        raise ConflictError("files were removed while the snapshot was being created")
     newest = {
         (each["label"], each["name"]): each.id
         for each in found
@@ -152,4 +211,4 @@ def _snapshot(document: Document) -> Snapshot:
 
 
 def _named(snapshot: Snapshot) -> str:
-    return f"a snapshot {snapshot.name!r} of colony {snapshot.colonyname!r}"
+    return f"a snapshot named {snapshot.name!r} in colony {snapshot.colonyname!r}"

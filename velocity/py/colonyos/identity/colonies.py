@@ -1,6 +1,6 @@
-"""Colonies, unique by name, and the removal of one with all that belongs to it.
+"""Colonies, which are unique by name, and their cascading removal.
 
-Their ids are not unique: a read by id returns the oldest.
+Ids are not unique: a lookup by id returns the oldest colony.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from velocity.py.colonyos.storage.store import (
 from velocity.py.colonyos.types.identity import Colony
 from velocity.py.values.ids import new_id
 
-# What belongs to a colony besides generators, processes and attributes, which take others with
-# them; blueprints belong to a namespace.
+# The collections that are removed by colony name. Generators, processes and attributes are handled
+# separately, and blueprints belong to a namespace.
 _BELONGINGS = (
     "users", "executors", "functions", "locations", "processgraphs", "generatorargs", "crons",
     "logs", "files", "snapshots",
@@ -34,9 +34,13 @@ class Colonies(Store):
     """Colonies."""
 
     def add_colony(self, colony: Colony) -> None:
-        """Add a colony; an empty colonyid gets a new one, on the object, too.
+        """Add a colony.
 
-        Raises SchemaError, and DuplicateKeyError when there is a colony of that name.
+        Args:
+            colony: The colony. An empty `colonyid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the name already exists.
         """
         data = self._data
         checked(colony, Colony, "colony")
@@ -46,32 +50,44 @@ class Colonies(Store):
         colony.colonyid = id
 
     def get_colonies(self) -> list[Colony]:
-        """All colonies, in the order of adding."""
+        """Return all colonies."""
         return [_colony(each) for each in self._data.colonies.find(sort="sequence")]
 
     def get_colony_by_id(self, id: str) -> Colony | None:
-        """The oldest colony with this id."""
+        """Return the oldest colony with this id, or None.
+
+        Args:
+            id: The colony's id.
+        """
         data = self._data
         check_text(id, "id")
         found = data.colonies.find_one({"colonyid": id}, "sequence")
         return None if found is None else _colony(found)
 
     def get_colony_by_name(self, name: str) -> Colony | None:
-        """The colony with this name."""
+        """Return the colony with this name, or None.
+
+        Args:
+            name: The colony's name.
+        """
         data = self._data
         check_text(name, "name")
         found = data.colonies.find_one({"name": name})
         return None if found is None else _colony(found)
 
     def count_colonies(self) -> int:
-        """The number of colonies."""
+        """Return the number of colonies."""
         return len(self._data.colonies)
 
     def rename_colony(self, colony_name: str, new_colony_name: str) -> None:
-        """Give a colony another name; nothing when there is no such colony.
+        """Rename a colony's own record. Its users, processes and other data keep the old name.
 
-        Only its own record: what is under the old name stays there. Raises DuplicateKeyError when
-        the new name is another colony's.
+        Args:
+            colony_name: The current name.
+            new_colony_name: The new name.
+
+        Raises:
+            DuplicateKeyError: If another colony has the new name.
         """
         data = self._data
         check_texts(colony_name=colony_name, new_colony_name=new_colony_name)
@@ -81,7 +97,13 @@ class Colonies(Store):
             raise DuplicateKeyError(f"colony {new_colony_name!r} already exists") from None
 
     def change_colony_id(self, colony_name: str, old_colony_id: str, new_colony_id: str) -> None:
-        """Give a colony another id; nothing when name and old id are not both its own."""
+        """Change a colony's id, if both its name and its old id match.
+
+        Args:
+            colony_name: The colony's name.
+            old_colony_id: The current id.
+            new_colony_id: The new id.
+        """
         data = self._data
         check_texts(
             colony_name=colony_name, old_colony_id=old_colony_id, new_colony_id=new_colony_id
@@ -91,12 +113,18 @@ class Colonies(Store):
         )
 
     def remove_colony_by_name(self, colony_name: str) -> None:
-        """Remove a colony with all that belongs to it, as one step. Raises NotFoundError.
+        """Remove a colony and its data.
 
-        Users, executors, functions, locations, processes in and out of graphs with their
-        attributes, process graphs, generators and their args, crons, logs, files and snapshots go;
-        blueprints, their definitions and their history stay. What is added under the colony's name
-        meanwhile comes after this.
+        This removes its users, executors, functions, locations, processes, attributes, graphs,
+        generators and their arguments, crons, logs, files and snapshots. Blueprints, their
+        definitions and their history remain. Data that is added concurrently may remain, as if it
+        had been added afterwards.
+
+        Args:
+            colony_name: The colony's name.
+
+        Raises:
+            NotFoundError: If the colony does not exist.
         """
         _ = self._data
         check_text(colony_name, "colony_name")
@@ -104,7 +132,7 @@ class Colonies(Store):
         def step(run: Step) -> None:
             found = run.find_committed("colonies", {"name": colony_name})
             if not found:
-                raise NotFoundError(f"there is no colony {colony_name!r}")
+                raise NotFoundError(f"colony {colony_name!r} does not exist")
             run.delete("colonies", found[0].id)
             for name in _BELONGINGS:
                 run.remove(name, {"colonyname": colony_name})

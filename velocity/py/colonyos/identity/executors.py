@@ -1,7 +1,7 @@
-"""Executors: who runs processes, unique by name in their colony.
+"""Executors, which run processes and are unique by name in their colony.
 
-One that was removed keeps its record as UNREGISTERED, until one of its name comes back. Their ids
-are not unique: a read by id returns the oldest, and a change by id changes all that have it.
+A removed executor stays as an UNREGISTERED record until its name is registered again. Ids are not
+unique: a lookup by id returns the oldest executor, and an update by id changes all that have it.
 """
 
 from __future__ import annotations
@@ -35,12 +35,16 @@ class Executors(Store):
     """Executors of colonies, which need not exist."""
 
     def add_executor(self, executor: Executor) -> None:
-        """Add an executor, or register it again if the one of its name is UNREGISTERED.
+        """Add an executor in the state `PENDING`, with `commissiontime` set to now.
 
-        It is stored as PENDING, commissioned now, whatever the object says. An empty executorid
-        gets a new one, on the object, too. Registered again it takes the place of the old one and
-        keeps that one's requirefuncreg. Of many callers at once, one succeeds. Raises SchemaError,
-        and DuplicateKeyError when the colony has an executor of that name.
+        It replaces an `UNREGISTERED` executor of the same name, keeping that one's
+        `requirefuncreg`. If several callers add the same name concurrently, one succeeds.
+
+        Args:
+            executor: The executor. An empty `executorid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the colony already has a registered executor with this name.
         """
         data = self._data
         checked(executor, Executor, "executor")
@@ -73,26 +77,49 @@ class Executors(Store):
     def set_allocations(
         self, colony_name: str, executor_name: str, allocations: Allocations
     ) -> None:
-        """Replace an executor's allocations. Raises SchemaError, NotFoundError."""
+        """Replace an executor's allocations.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            allocations: The new allocations.
+
+        Raises:
+            NotFoundError: If the executor does not exist.
+        """
         _ = self._data
         self._set(colony_name, executor_name, {"allocations": _allocations_text(allocations)})
 
     def update_executor_capabilities(
         self, colony_name: str, executor_name: str, capabilities: Capabilities
     ) -> None:
-        """Replace an executor's hardware and software. Raises SchemaError, NotFoundError."""
+        """Replace an executor's capabilities.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            capabilities: The new hardware and software.
+
+        Raises:
+            NotFoundError: If the executor does not exist.
+        """
         _ = self._data
         self._set(colony_name, executor_name, {"capabilities": _capabilities_text(capabilities)})
 
     def get_executors(self) -> list[Executor]:
-        """The executors of all colonies but those UNREGISTERED, in the order of adding."""
+        """Return the executors of all colonies, except `UNREGISTERED` ones."""
         data = self._data
         return [_executor(data, each) for each in data.executors.find(_REGISTERED, "sequence")]
 
     def get_executor_by_id(
         self, executor_id: str, *, colony_name: str | None = None
     ) -> Executor | None:
-        """The oldest executor with this id, in any state. colony_name: None means any colony."""
+        """Return the oldest executor with this id, in any state, or None.
+
+        Args:
+            executor_id: The executor's id.
+            colony_name: The colony to search. By default, all colonies are searched.
+        """
         data = self._data
         check_text(executor_id, "executor_id")
         wanted = {"executorid": executor_id}
@@ -103,36 +130,61 @@ class Executors(Store):
         return None if found is None else _executor(data, found)
 
     def get_executors_by_colony_name(self, colony_name: str) -> list[Executor]:
-        """The executors of a colony in any state, in the order of adding."""
+        """Return a colony's executors, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         found = data.executors.find({"colonyname": colony_name}, "sequence")
         return [_executor(data, each) for each in found]
 
     def get_executor_by_name(self, colony_name: str, executor_name: str) -> Executor | None:
-        """The executor of the colony with this name, in any state."""
+        """Return the colony's executor with this name, in any state, or None.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, executor_name=executor_name)
         found = data.executors.find_one(_named(colony_name, executor_name))
         return None if found is None else _executor(data, found)
 
     def get_executors_by_blueprint_id(self, blueprint_id: str) -> list[Executor]:
-        """The executors of a blueprint in any state, in the order of adding."""
+        """Return a blueprint's executors, in any state.
+
+        Args:
+            blueprint_id: The blueprint's id.
+        """
         data = self._data
         check_text(blueprint_id, "blueprint_id")
         found = data.executors.find({"blueprintid": blueprint_id}, "sequence")
         return [_executor(data, each) for each in found]
 
     def approve_executor(self, executor: Executor) -> None:
-        """Make the executor of this object's id APPROVED, stored and on the object."""
+        """Set the state of the executor with this id to `APPROVED`, also on the object.
+
+        Args:
+            executor: The executor, identified by `executorid`.
+        """
         self._decide(executor, APPROVED)
 
     def reject_executor(self, executor: Executor) -> None:
-        """Make the executor of this object's id REJECTED, stored and on the object."""
+        """Set the state of the executor with this id to `REJECTED`, also on the object.
+
+        Args:
+            executor: The executor, identified by `executorid`.
+        """
         self._decide(executor, REJECTED)
 
     def mark_alive(self, executor: Executor) -> None:
-        """Set, in the database only, when the executor of this object's id was last heard from."""
+        """Set the stored `lastheardfromtime` to now. The object is not changed.
+
+        Args:
+            executor: The executor, identified by `executorid`.
+        """
         data = self._data
         wanted = {"executorid": _id(executor)}
         data.executors.update_where(wanted, {"lastheardfromtime": now()})
@@ -140,9 +192,12 @@ class Executors(Store):
     def change_executor_id(
         self, colony_name: str, old_executor_id: str, new_executor_id: str
     ) -> None:
-        """Give an executor of the colony another id; nothing when none has the old one.
+        """Change an executor's id. Processes that were assigned to it keep the old id.
 
-        Processes that are or were assigned to it keep the old one.
+        Args:
+            colony_name: The colony's name.
+            old_executor_id: The current id.
+            new_executor_id: The new id.
         """
         data = self._data
         check_texts(
@@ -156,10 +211,16 @@ class Executors(Store):
         )
 
     def remove_executor_by_name(self, colony_name: str, executor_name: str) -> None:
-        """Make an executor UNREGISTERED and keep its record. Raises NotFoundError.
+        """Mark an executor as `UNREGISTERED`, remove its functions and requeue its processes.
 
-        In the same step its functions go, and the processes that it runs go back to the queue;
-        those that it has finished keep its id.
+        Its record remains, and its finished processes keep its id.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+
+        Raises:
+            NotFoundError: If the executor does not exist.
         """
         data = self._data
         check_texts(colony_name=colony_name, executor_name=executor_name)
@@ -176,9 +237,10 @@ class Executors(Store):
         self._atomically(step)
 
     def remove_executors_by_colony_name(self, colony_name: str) -> None:
-        """Remove the records of a colony's executors.
+        """Delete a colony's executors and functions, and requeue its running processes.
 
-        In the same step the colony's functions go, and its running processes go back to the queue.
+        Args:
+            colony_name: The colony's name.
         """
         data = self._data
         check_text(colony_name, "colony_name")
@@ -192,17 +254,26 @@ class Executors(Store):
         self._atomically(step)
 
     def count_executors(self) -> int:
-        """The number of executors of all colonies but those UNREGISTERED."""
+        """Return the number of executors in all colonies, except `UNREGISTERED` ones."""
         return self._data.executors.count(_REGISTERED)
 
     def count_executors_by_colony_name(self, colony_name: str) -> int:
-        """The number of executors of a colony in any state."""
+        """Return the number of a colony's executors, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return data.executors.count({"colonyname": colony_name})
 
     def count_executors_by_colony_name_and_state(self, colony_name: str, state: int) -> int:
-        """The number of executors of a colony in a state."""
+        """Return the number of a colony's executors in a state.
+
+        Args:
+            colony_name: The colony's name.
+            state: The state to match.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         wanted = {"colonyname": colony_name, "state": checked_int(state, "state")}
@@ -225,7 +296,7 @@ def _named(colony_name: str, executor_name: str) -> dict[str, str]:
 
 
 def _missing(colony_name: str, executor_name: str) -> NotFoundError:
-    return NotFoundError(f"there is no executor {executor_name!r} in colony {colony_name!r}")
+    return NotFoundError(f"executor {executor_name!r} does not exist in colony {colony_name!r}")
 
 
 def _id(executor: Executor) -> str:

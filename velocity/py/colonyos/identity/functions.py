@@ -25,9 +25,13 @@ class Functions(Store):
     """Functions by id; an executor may offer the same name several times."""
 
     def add_function(self, function: Function) -> None:
-        """Add a function; an empty functionid gets a new one, on the object, too.
+        """Add a function. An executor may have several functions with the same name.
 
-        Raises SchemaError, and DuplicateKeyError when the id is taken.
+        Args:
+            function: The function. An empty `functionid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id already exists.
         """
         data = self._data
         fields = _fields(function)
@@ -37,26 +41,45 @@ class Functions(Store):
         function.functionid = id
 
     def update_function(self, function: Function) -> None:
-        """Replace the whole function of this id. Raises SchemaError, NotFoundError."""
+        """Replace a function.
+
+        Args:
+            function: The new version, identified by `functionid`.
+
+        Raises:
+            NotFoundError: If the function does not exist.
+        """
         data = self._data
         fields = _fields(function)
         check_text(function.functionid, "functionid")
         if data.functions.find_one_and_update({"_id": function.functionid}, fields) is None:
-            raise NotFoundError(f"there is no function {function.functionid!r}")
+            raise NotFoundError(f"function {function.functionid!r} does not exist")
 
     def get_function_by_id(self, function_id: str) -> Function | None:
-        """The function with this id."""
+        """Return the function with this id, or None.
+
+        Args:
+            function_id: The function's id.
+        """
         data = self._data
         check_text(function_id, "function_id")
         found = document_by_id(data.functions, function_id)
         return None if found is None else _function(found)
 
     def get_functions(self, colony_name: str) -> list[Function]:
-        """The functions of a colony, in the order of adding."""
+        """Return a colony's functions, like `get_functions_by_colony_name`.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return self.get_functions_by_colony_name(colony_name)
 
     def get_functions_by_colony_name(self, colony_name: str) -> list[Function]:
-        """The functions of a colony, in the order of adding."""
+        """Return a colony's functions.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         found = data.functions.find({"colonyname": colony_name}, "sequence")
@@ -65,13 +88,23 @@ class Functions(Store):
     def get_functions_by_executor_name(
         self, colony_name: str, executor_name: str
     ) -> list[Function]:
-        """The functions of an executor, in the order of adding."""
+        """Return an executor's functions.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+        """
         return self.get_functions_by_executor_names(colony_name, [executor_name])
 
     def get_functions_by_executor_names(
         self, colony_name: str, executor_names: list[str]
     ) -> list[Function]:
-        """The functions of any of these executors, in the order of adding."""
+        """Return the functions of all these executors.
+
+        Args:
+            colony_name: The colony's name.
+            executor_names: The executors' names.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         for name in checked(executor_names, list, "executor_names"):
@@ -82,13 +115,23 @@ class Functions(Store):
     def get_functions_by_executor_and_name(
         self, colony_name: str, executor_name: str, name: str
     ) -> Function | None:
-        """The oldest function of this name that the executor offers: one, not several."""
+        """Return the executor's oldest function with this name (not a list), or None.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            name: The function's name.
+        """
         wanted = self._named(colony_name, executor_name, name)
         found = self._data.functions.find_one(wanted, "sequence")
         return None if found is None else _function(found)
 
     def count_functions_by_colony_name(self, colony_name: str) -> int:
-        """The number of functions of a colony."""
+        """Return the number of a colony's functions.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return data.functions.count({"colonyname": colony_name})
@@ -106,9 +149,19 @@ class Functions(Store):
         avg_wait_time: float,
         avg_exec_time: float,
     ) -> None:
-        """Set the statistics of every function of this name that the executor offers.
+        """Set the statistics of all of an executor's functions with this name.
 
-        counter: calls. Times: seconds. Raises SchemaError.
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            name: The function's name.
+            counter: The number of calls.
+            min_wait_time: The shortest waiting time in seconds.
+            max_wait_time: The longest waiting time in seconds.
+            min_exec_time: The shortest execution time in seconds.
+            max_exec_time: The longest execution time in seconds.
+            avg_wait_time: The mean waiting time in seconds.
+            avg_exec_time: The mean execution time in seconds.
         """
         self._data.functions.update_where(
             self._named(colony_name, executor_name, name),
@@ -124,23 +177,42 @@ class Functions(Store):
         )
 
     def remove_function_by_id(self, function_id: str) -> None:
-        """Remove the function with this id, if there is one."""
+        """Remove the function with this id, if there is one.
+
+        Args:
+            function_id: The function's id.
+        """
         data = self._data
         check_text(function_id, "function_id")
         delete_by_id(data.functions, function_id)
 
     def remove_function_by_name(self, colony_name: str, executor_name: str, name: str) -> None:
-        """Remove every function of this name that the executor offers."""
+        """Remove every function of this name that the executor offers.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            name: The function's name.
+        """
         self._data.functions.delete_where(self._named(colony_name, executor_name, name))
 
     def remove_functions_by_executor_name(self, colony_name: str, executor_name: str) -> None:
-        """Remove all functions of an executor."""
+        """Remove all functions of an executor.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, executor_name=executor_name)
         data.functions.delete_where({"colonyname": colony_name, "executorname": executor_name})
 
     def remove_functions_by_colony_name(self, colony_name: str) -> None:
-        """Remove all functions of a colony."""
+        """Remove all functions of a colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         data.functions.delete_where({"colonyname": colony_name})
@@ -160,10 +232,10 @@ def _seconds(value: float, what: str) -> float:
 
 
 def _fields(function: Function) -> dict[str, Any]:
-    """All but the id and the order of adding."""
+    """Return the stored fields, except the id and `sequence`."""
     checked(function, Function, "function")
     for arg in checked(function.args, list, "function.args"):
-        checked(arg, FunctionArg, "function.args")
+        checked(arg, FunctionArg, "each item of function.args")
     return {
         "executorname": function.executorname,
         "executortype": function.executortype,

@@ -1,7 +1,7 @@
-"""Locations: where executors run, unique by name in their colony.
+"""Locations of executors, which are unique by name in their colony.
 
-Their ids are not unique: a read by id returns the oldest, and a removal by id removes all that have
-it.
+Ids are not unique: a lookup by id returns the oldest location, and a removal by id removes all that
+have it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,13 @@ class Locations(Store):
     """Locations of colonies, which need not exist."""
 
     def add_location(self, location: Location) -> None:
-        """Add a location; an empty locationid gets a new one, on the object, too.
+        """Add a location.
 
-        Raises SchemaError, and DuplicateKeyError when the colony has a location of that name.
+        Args:
+            location: The location. An empty `locationid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the name already exists in the colony.
         """
         data = self._data
         checked(location, Location, "location")
@@ -44,40 +48,66 @@ class Locations(Store):
         location.locationid = id
 
     def get_locations_by_colony_name(self, colony_name: str) -> list[Location]:
-        """The locations of a colony, in the order of adding."""
+        """Return a colony's locations.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         found = data.locations.find({"colonyname": colony_name}, "sequence")
         return [_location(each) for each in found]
 
     def get_location_by_id(self, location_id: str) -> Location | None:
-        """The oldest location with this id, of any colony."""
+        """Return the oldest location with this id in any colony, or None.
+
+        Args:
+            location_id: The location's id.
+        """
         data = self._data
         check_text(location_id, "location_id")
         found = data.locations.find_one({"locationid": location_id}, "sequence")
         return None if found is None else _location(found)
 
     def get_location_by_name(self, colony_name: str, name: str) -> Location | None:
-        """The location of the colony with this name."""
+        """Return the colony's location with this name, or None.
+
+        Args:
+            colony_name: The colony's name.
+            name: The location's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, name=name)
         found = data.locations.find_one({"colonyname": colony_name, "name": name})
         return None if found is None else _location(found)
 
     def remove_location_by_id(self, location_id: str) -> None:
-        """Remove the location with this id, if there is one."""
+        """Remove every location with this id.
+
+        Args:
+            location_id: The location's id.
+        """
         data = self._data
         check_text(location_id, "location_id")
         data.locations.delete_where({"locationid": location_id})
 
     def remove_location_by_name(self, colony_name: str, name: str) -> None:
-        """Remove the location of the colony with this name, if there is one."""
+        """Remove the colony's location with this name.
+
+        Args:
+            colony_name: The colony's name.
+            name: The location's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, name=name)
         data.locations.delete_where({"colonyname": colony_name, "name": name})
 
     def remove_locations_by_colony_name(self, colony_name: str) -> None:
-        """Remove all locations of a colony."""
+        """Remove all locations of a colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         data.locations.delete_where({"colonyname": colony_name})

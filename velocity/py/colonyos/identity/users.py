@@ -1,7 +1,7 @@
-"""Users: the people of a colony, unique by name in it.
+"""Users, which are unique by name in their colony.
 
-Their ids are not unique: a read by id returns the oldest, and a change or removal by id takes all
-that have it.
+Ids are not unique: a lookup by id returns the oldest user, and an update or removal by id applies
+to all that have it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,13 @@ class Users(Store):
     """Users of colonies, which need not exist."""
 
     def add_user(self, user: User) -> None:
-        """Add a user; an empty userid gets a new one, on the object, too.
+        """Add a user.
 
-        Raises SchemaError, and DuplicateKeyError when the colony has a user of that name.
+        Args:
+            user: The user. An empty `userid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the name already exists in the colony.
         """
         data = self._data
         checked(user, User, "user")
@@ -43,35 +47,55 @@ class Users(Store):
         user.userid = id
 
     def get_users(self) -> list[User]:
-        """The users of all colonies, in the order of adding."""
+        """Return the users of all colonies."""
         return [_user(each) for each in self._data.users.find(sort="sequence")]
 
     def get_users_by_colony_name(self, colony_name: str) -> list[User]:
-        """The users of a colony, in the order of adding."""
+        """Return a colony's users.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return [_user(each) for each in data.users.find({"colonyname": colony_name}, "sequence")]
 
     def get_user_by_id(self, colony_name: str, user_id: str) -> User | None:
-        """The oldest user of the colony with this id."""
+        """Return the colony's oldest user with this id, or None.
+
+        Args:
+            colony_name: The colony's name.
+            user_id: The user's id.
+        """
         data = self._data
         check_texts(colony_name=colony_name, user_id=user_id)
         found = data.users.find_one({"userid": user_id, "colonyname": colony_name}, "sequence")
         return None if found is None else _user(found)
 
     def get_user_by_name(self, colony_name: str, name: str) -> User | None:
-        """The user of the colony with this name."""
+        """Return the colony's user with this name, or None.
+
+        Args:
+            colony_name: The colony's name.
+            name: The user's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, name=name)
         found = data.users.find_one({"colonyname": colony_name, "name": name})
         return None if found is None else _user(found)
 
     def count_users(self) -> int:
-        """The number of users of all colonies."""
+        """Return the number of users in all colonies."""
         return len(self._data.users)
 
     def change_user_id(self, colony_name: str, old_user_id: str, new_user_id: str) -> None:
-        """Give a user of the colony another id; nothing when none has the old one."""
+        """Change the id of every user in the colony that has the old id.
+
+        Args:
+            colony_name: The colony's name.
+            old_user_id: The current id.
+            new_user_id: The new id.
+        """
         data = self._data
         check_texts(colony_name=colony_name, old_user_id=old_user_id, new_user_id=new_user_id)
         data.users.update_where(
@@ -79,19 +103,33 @@ class Users(Store):
         )
 
     def remove_user_by_id(self, colony_name: str, user_id: str) -> None:
-        """Remove the user of the colony with this id, if there is one."""
+        """Remove every user in the colony that has this id.
+
+        Args:
+            colony_name: The colony's name.
+            user_id: The user's id.
+        """
         data = self._data
         check_texts(colony_name=colony_name, user_id=user_id)
         data.users.delete_where({"userid": user_id, "colonyname": colony_name})
 
     def remove_user_by_name(self, colony_name: str, name: str) -> None:
-        """Remove the user of the colony with this name, if there is one."""
+        """Remove the colony's user with this name.
+
+        Args:
+            colony_name: The colony's name.
+            name: The user's name.
+        """
         data = self._data
         check_texts(colony_name=colony_name, name=name)
         data.users.delete_where({"colonyname": colony_name, "name": name})
 
     def remove_users_by_colony_name(self, colony_name: str) -> None:
-        """Remove all users of a colony."""
+        """Remove all users of a colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         data.users.delete_where({"colonyname": colony_name})

@@ -1,8 +1,7 @@
-"""Attributes: values under a key that belong to a process.
+"""Attributes: key-value pairs that belong to a process.
 
-Their state follows their process's without being written: the process notes when (in the sequence
-of the database) its state was last set. Of the process's state and the attribute's own, the one
-that was set later counts.
+An attribute's state follows its process's without a write. Both store the sequence number at which
+their state was last set, and the later one applies.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from velocity.py.colonyos.storage.store import (
 from velocity.py.colonyos.types.process import Attribute
 
 _CHUNK = 1000  # ids in one query
-_FEW = 16  # attributes, as most processes have at most: a small limit lets the core answer alone
+_FEW = 16  # enough attributes for most processes; a small limit keeps the query in the core
 _OUTSIDE_GRAPHS = {"targetprocessgraphid": ""}
 _IN_GRAPHS = {"targetprocessgraphid": {"$gt": ""}}
 
@@ -39,10 +38,15 @@ class Attributes(Store):
     """Attributes of processes, which need not exist."""
 
     def add_attribute(self, attribute: Attribute) -> None:
-        """Add an attribute with its own state; an empty attributeid becomes the derived one.
+        """Add an attribute with its own state. Its process need not exist.
 
-        Raises SchemaError, and DuplicateKeyError when the id is taken: the target has an attribute
-        of that key and type.
+        Args:
+            attribute: The attribute. An empty `attributeid` is derived from its target, key and
+                type.
+
+        Raises:
+            DuplicateKeyError: If the id already exists, that is, the target has an attribute with
+                this key and type.
         """
         data = self._data
         id, fields = attribute_document(data, attribute, now())
@@ -50,7 +54,11 @@ class Attributes(Store):
         attribute.attributeid = id
 
     def add_attributes(self, attributes: list[Attribute]) -> None:
-        """Add attributes, all or none, as add_attribute does."""
+        """Add several attributes atomically, each as `add_attribute` does.
+
+        Args:
+            attributes: The attributes.
+        """
         data = self._data
         added = now()
         given = checked(attributes, list, "attributes")
@@ -67,57 +75,97 @@ class Attributes(Store):
             attribute.attributeid = id
 
     def get_attribute_by_id(self, attribute_id: str) -> Attribute:
-        """The attribute with this id. Raises NotFoundError."""
+        """Return the attribute with this id.
+
+        Args:
+            attribute_id: The attribute's id.
+
+        Raises:
+            NotFoundError: If the attribute does not exist.
+        """
         data = self._data
         check_text(attribute_id, "attribute_id")
         found = document_by_id(data.attributes, attribute_id)
         if found is None:
-            raise NotFoundError(f"there is no attribute {attribute_id!r}")
+            raise NotFoundError(f"attribute {attribute_id!r} does not exist")
         return _with_states(data, [found])[0]
 
     def get_attributes_by_colony_name(self, colony_name: str) -> list[Attribute]:
-        """The attributes of a colony, in the order of adding."""
+        """Return a colony's attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return _found(data, {"targetcolonyname": colony_name})
 
     def get_attribute(self, target_id: str, key: str, attribute_type: int) -> Attribute:
-        """The target's attribute with this key and type. Raises NotFoundError."""
+        """Return a process's attribute with this key and type.
+
+        Args:
+            target_id: The process's id.
+            key: The attribute's key.
+            attribute_type: `IN`, `OUT`, `ERR` or `ENV`.
+
+        Raises:
+            NotFoundError: If the attribute does not exist.
+        """
         data = self._data
         check_texts(target_id=target_id, key=key)
         checked_int(attribute_type, "attribute_type")
         wanted = {"targetid": target_id, "key": key, "attributetype": attribute_type}
         found = data.attributes.find_one(wanted, "sequence")
         if found is None:
-            raise NotFoundError(f"{target_id!r} has no attribute {key!r} of type {attribute_type}")
+            raise NotFoundError(
+                f"process {target_id!r} has no attribute {key!r} of type {attribute_type}"
+            )
         return _with_states(data, [found])[0]
 
     def get_attributes(self, target_id: str) -> list[Attribute]:
-        """The target's attributes, in the order of adding."""
+        """Return a process's attributes.
+
+        Args:
+            target_id: The process's id.
+        """
         data = self._data
         check_text(target_id, "target_id")
         return _found(data, {"targetid": target_id})
 
     def get_attributes_by_type(self, target_id: str, attribute_type: int) -> list[Attribute]:
-        """The target's attributes of a type, in the order of adding."""
+        """Return a process's attributes of one type.
+
+        Args:
+            target_id: The process's id.
+            attribute_type: `IN`, `OUT`, `ERR` or `ENV`.
+        """
         data = self._data
         check_text(target_id, "target_id")
         checked_int(attribute_type, "attribute_type")
         return _found(data, {"targetid": target_id, "attributetype": attribute_type})
 
     def update_attribute(self, attribute: Attribute) -> None:
-        """Set the value, and nothing else, of the attribute with this object's id.
+        """Update the value of an attribute.
 
-        Raises SchemaError, NotFoundError.
+        Args:
+            attribute: The attribute. Only `attributeid` and `value` are used.
+
+        Raises:
+            NotFoundError: If the attribute does not exist.
         """
         data = self._data
         id = checked(attribute, Attribute, "attribute").attributeid
         check_texts(attributeid=id, value=attribute.value)
         if data.attributes.find_one_and_update({"_id": id}, {"value": attribute.value}) is None:
-            raise NotFoundError(f"there is no attribute {id!r}")
+            raise NotFoundError(f"attribute {id!r} does not exist")
 
     def set_attribute_state(self, process_id: str, state: int) -> None:
-        """Set the state of every attribute of this target."""
+        """Set the state of all attributes of a process.
+
+        Args:
+            process_id: The process's id.
+            state: The new state.
+        """
         data = self._data
         check_text(process_id, "process_id")
         data.attributes.update_where(
@@ -126,38 +174,69 @@ class Attributes(Store):
         )
 
     def remove_attribute_by_id(self, attribute_id: str) -> None:
-        """Remove the attribute with this id, if there is one."""
+        """Remove the attribute with this id, if there is one.
+
+        Args:
+            attribute_id: The attribute's id.
+        """
         data = self._data
         check_text(attribute_id, "attribute_id")
         delete_by_id(data.attributes, attribute_id)
 
     def remove_all_attributes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's attributes, in and out of graphs."""
+        """Remove a colony's attributes, inside and outside graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove(colony_name, {})
 
     def remove_all_attributes_by_colony_name_with_state(self, colony_name: str, state: int) -> None:
-        """Remove a colony's attributes outside graphs that are in a state."""
+        """Remove a colony's attributes that have this state and are outside graphs.
+
+        Args:
+            colony_name: The colony's name.
+            state: The state to match.
+        """
         self._remove_in_state(colony_name, _OUTSIDE_GRAPHS, state)
 
     def remove_all_attributes_by_process_graph_id(self, process_graph_id: str) -> None:
-        """Remove the attributes of a process graph's processes."""
+        """Remove the attributes of a process graph's processes.
+
+        Args:
+            process_graph_id: The graph's id.
+        """
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
         wanted = {"targetprocessgraphid": process_graph_id}
         self._atomically(lambda step: step.remove("attributes", wanted))
 
     def remove_all_attributes_in_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's attributes in graphs."""
+        """Remove a colony's attributes in graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove(colony_name, _IN_GRAPHS)
 
     def remove_all_attributes_in_process_graphs_by_colony_name_with_state(
         self, colony_name: str, state: int
     ) -> None:
-        """Remove a colony's attributes in graphs that are in a state."""
+        """Remove a colony's attributes that have this state and are in graphs.
+
+        Args:
+            colony_name: The colony's name.
+            state: The state to match.
+        """
         self._remove_in_state(colony_name, _IN_GRAPHS, state)
 
     def remove_attributes_by_target_id(self, target_id: str, attribute_type: int) -> None:
-        """Remove the target's attributes of a type."""
+        """Remove a process's attributes of one type.
+
+        Args:
+            target_id: The process's id.
+            attribute_type: `IN`, `OUT`, `ERR` or `ENV`.
+        """
         _ = self._data
         check_text(target_id, "target_id")
         checked_int(attribute_type, "attribute_type")
@@ -165,7 +244,11 @@ class Attributes(Store):
         self._atomically(lambda step: step.remove("attributes", wanted))
 
     def remove_all_attributes_by_target_id(self, target_id: str) -> None:
-        """Remove all attributes of a target."""
+        """Remove all attributes of a process.
+
+        Args:
+            target_id: The process's id.
+        """
         _ = self._data
         check_text(target_id, "target_id")
         self._atomically(lambda step: remove_attributes_of(step, [target_id]))
@@ -215,7 +298,7 @@ def attribute_document(
 
 
 def effective_state(attribute: Document, process: Document | None) -> int:
-    """An attribute's state: its process's where that was set later than its own."""
+    """Return the attribute's state, or its process's if that was set later."""
     decides = attribute
     if process is not None and process["statesequence"] > attribute["statesequence"]:
         decides = process
@@ -224,7 +307,7 @@ def effective_state(attribute: Document, process: Document | None) -> int:
 
 
 def attributes_of(data: Data, target_id: str, process: Document | None) -> list[Attribute]:
-    """The attributes of a target, in the order of adding. process: its document, if it has one."""
+    """Return a target's attributes in insertion order. `process` is its document, if any."""
     if not len(data.attributes):
         return []
     wanted = {"targetid": target_id}
@@ -244,7 +327,7 @@ def remove_attributes_of(step: Step, target_ids: Sequence[str]) -> None:
 def remove_attributes_in_state(
     step: Step, data: Data, filter: Mapping[str, Any], state: int
 ) -> None:
-    """Remove the attributes that match and are in a state, theirs or their process's."""
+    """Remove the matching attributes whose effective state is `state`."""
     found = data.attributes.find(filter).documents
     for attribute, process in zip(found, _processes(data, found)):
         if effective_state(attribute, process) == state:
@@ -255,7 +338,7 @@ def remove_attributes_in_state(
 
 
 def _processes(data: Data, attributes: Iterable[Document]) -> list[Document | None]:
-    """The process of each."""
+    """Return the process of each attribute, or None where it does not exist."""
     ids = {each["targetid"] for each in attributes}
     known = {id: document_by_id(data.processes, id) for id in ids}
     return [known[each["targetid"]] for each in attributes]
@@ -284,5 +367,6 @@ def _attribute(document: Document, process: Document | None) -> Attribute:
 
 def _what(attribute: Attribute) -> str:
     return (
-        f"attribute {attribute.key!r} of type {attribute.attributetype} of {attribute.targetid!r}"
+        f"attribute {attribute.key!r} (type {attribute.attributetype}) "
+        f"of process {attribute.targetid!r}"
     )

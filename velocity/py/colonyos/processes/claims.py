@@ -35,7 +35,7 @@ class QueryClaim:
         self._constants, self._given, self._timed, self._only = constants, given, timed, only
 
     def take(self, values: tuple[Any, ...]) -> Document | bool | None:
-        """The claimed document; None: there is none; False: the first is not as `only` says."""
+        """Return the claimed document, None if none matches, or False if the first fails `only`."""
         update = {
             **self._constants,
             **dict(zip(self._given, values, strict=True)),

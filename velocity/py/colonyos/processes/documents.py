@@ -16,14 +16,14 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Any
 
-from velocity._core.errors import SchemaError
 from velocity.py.colonyos.constants import ENV, WAITING, ZERO_TIME
 from velocity.py.colonyos.processes.attributes import attribute_document
 from velocity.py.colonyos.processes.transitions import sort_key, wait_deadline
 from velocity.py.colonyos.resources import millicores, size_bytes, size_text
+from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.serialization.json_time import unix_nanoseconds, utc
 from velocity.py.colonyos.serialization.json_values import to_hold, write_json
-from velocity.py.colonyos.storage.store import Data, check_texts, check_whole, checked, id_or_new
+from velocity.py.colonyos.storage.store import Data, check_integers, check_texts, checked, id_or_new
 from velocity.py.colonyos.types.identity import GPU
 from velocity.py.colonyos.types.process import PRIORITY_NANOSECONDS, Attribute, Process
 from velocity.py.colonyos.types.spec import Conditions, Filesystem, FunctionSpec
@@ -76,7 +76,7 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
     checked(conditions, Conditions, "process.spec.conditions")
     id = id_or_new(process.processid, "process.processid")
     state, maxwaittime, priority = process.state, spec.maxwaittime, spec.priority
-    check_whole("spec.maxwaittime, priority", maxwaittime, priority)
+    check_integers("each of spec.maxwaittime and priority", maxwaittime, priority)
     sequence = data.sequence.next()
     prioritytime = unix_nanoseconds(moment) - priority * PRIORITY_NANOSECONDS
     fields = _template(conditions).copy()
@@ -142,7 +142,9 @@ def _build_template(
 ) -> dict[str, Any]:
     check_texts(colonyname=colonyname, executortype=executortype, locationname=locationname)
     counts = (nodes, processes, processespernode)
-    check_whole("conditions.nodes, processes, processespernode, walltime", *counts, walltime)
+    check_integers(
+        "each of conditions.nodes, processes, processespernode and walltime", *counts, walltime
+    )
     # Field lookup is linear, so the order matters: first `spec`, which executors read, then the
     # fields that a claim sets, in that order, then those that indexes read at every write.
     return {
@@ -217,7 +219,7 @@ def _spec(spec: FunctionSpec) -> dict[str, Any]:
     args, kwargs = spec.args, spec.kwargs
     args, kwargs = [] if args is None else args, {} if kwargs is None else kwargs
     if not isinstance(args, (list, tuple)):
-        raise SchemaError(f"spec.args: wants a list, not {type(args).__name__}")
+        wrong("spec.args", list, args)
     checked(kwargs, dict, "spec.kwargs")
     return {
         "funcname": funcname,
@@ -241,7 +243,7 @@ def list_text(value: Any, what: str) -> str:
     if value is None or value == []:
         return ""
     if not isinstance(value, (list, tuple)):
-        raise SchemaError(f"{what}: wants a list, not {type(value).__name__}")
+        wrong(what, list, value)
     return write_json(value, what)
 
 
@@ -250,7 +252,7 @@ def texts(value: Any, what: str) -> list[str]:
     if value is None or value == []:
         return []
     if not isinstance(value, (list, tuple)):
-        raise SchemaError(f"{what}: wants a list, not {type(value).__name__}")
+        wrong(what, list, value)
     for at, each in enumerate(value):
         checked(each, str, f"{what}[{at}]")
     return list(value)

@@ -29,15 +29,19 @@ FIRST, LAST = ["order", "sequence"], ["-order", "-sequence"]
 
 
 class ProcessFinders(Store):
-    """Lookups of processes by ID, and queries by their fields."""
+    """Lookups of processes by id, and queries by their fields."""
 
     def get_processes(self) -> list[Process]:
-        """Return the processes of all colonies, newest submissiontime first."""
+        """Return the processes of all colonies, most recently submitted first."""
         data = self._data
         return processes_of(data, data.processes.find(sort=["-submissiontime", "-sequence"]))
 
     def get_process_by_id(self, process_id: str) -> Process | None:
-        """Return the process with its attributes, or None."""
+        """Return the process with its attributes, or None.
+
+        Args:
+            process_id: The process's id.
+        """
         data = self._data
         check_text(process_id, "process_id")
         document = document_by_id(data.processes, process_id)
@@ -46,7 +50,13 @@ class ProcessFinders(Store):
     def find_processes_by_colony_name(
         self, colony_name: str, seconds: int, state: int
     ) -> list[Process]:
-        """Return a colony's processes in a state, submitted in the last `seconds`, oldest first."""
+        """Return a colony's recently submitted processes in a state, oldest first.
+
+        Args:
+            colony_name: The colony's name.
+            seconds: The maximum time since submission.
+            state: The state to match.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         filter = {"colonyname": colony_name, **_since(seconds, state)}
@@ -55,7 +65,14 @@ class ProcessFinders(Store):
     def find_processes_by_executor_id(
         self, colony_name: str, executor_id: str, seconds: int, state: int
     ) -> list[Process]:
-        """Like find_processes_by_colony_name, for the processes assigned to one executor."""
+        """Like `find_processes_by_colony_name`, for the processes assigned to one executor.
+
+        Args:
+            colony_name: The colony's name.
+            executor_id: The executor's id.
+            seconds: The maximum time since submission.
+            state: The state to match.
+        """
         data = self._data
         check_texts(colony_name=colony_name, executor_id=executor_id)
         filter = {
@@ -68,10 +85,17 @@ class ProcessFinders(Store):
     def find_waiting_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """Return a colony's WAITING processes in queue order, even those that wait for parents.
+        """Return a colony's `WAITING` processes in queue order, even those waiting for parents.
 
-        Only one filter applies: executor_type if it is not "", else initiator (the initiatorname),
-        else label (spec.label). Raises QueryError if count is negative.
+        Only one filter applies: the first of `executor_type`, `initiator` and `label` that is not
+        `""`.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor type to match.
+            label: The `spec.label` to match.
+            initiator: The `initiatorname` to match.
+            count: The maximum number of results.
         """
         return _find_in_state(
             self._data, WAITING, colony_name, executor_type, label, initiator, count
@@ -80,7 +104,15 @@ class ProcessFinders(Store):
     def find_running_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """Like find_waiting_processes, for RUNNING processes, by starttime ascending."""
+        """Like `find_waiting_processes`, for `RUNNING` processes, earliest start first.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor type to match, or `""`.
+            label: The `spec.label` to match, or `""`.
+            initiator: The `initiatorname` to match, or `""`.
+            count: The maximum number of results.
+        """
         return _find_in_state(
             self._data, RUNNING, colony_name, executor_type, label, initiator, count
         )
@@ -88,7 +120,15 @@ class ProcessFinders(Store):
     def find_successful_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """Like find_waiting_processes, for SUCCESS processes, by endtime descending."""
+        """Like `find_waiting_processes`, for `SUCCESS` processes, latest end first.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor type to match, or `""`.
+            label: The `spec.label` to match, or `""`.
+            initiator: The `initiatorname` to match, or `""`.
+            count: The maximum number of results.
+        """
         return _find_in_state(
             self._data, SUCCESS, colony_name, executor_type, label, initiator, count
         )
@@ -96,7 +136,15 @@ class ProcessFinders(Store):
     def find_failed_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """Like find_waiting_processes, for FAILED processes, by endtime descending."""
+        """Like `find_waiting_processes`, for `FAILED` processes, latest end first.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor type to match, or `""`.
+            label: The `spec.label` to match, or `""`.
+            initiator: The `initiatorname` to match, or `""`.
+            count: The maximum number of results.
+        """
         return _find_in_state(
             self._data, FAILED, colony_name, executor_type, label, initiator, count
         )
@@ -104,18 +152,26 @@ class ProcessFinders(Store):
     def find_cancelled_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
     ) -> list[Process]:
-        """Like find_waiting_processes, for CANCELLED processes, by endtime descending."""
+        """Like `find_waiting_processes`, for `CANCELLED` processes, latest end first.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor type to match, or `""`.
+            label: The `spec.label` to match, or `""`.
+            initiator: The `initiatorname` to match, or `""`.
+            count: The maximum number of results.
+        """
         return _find_in_state(
             self._data, CANCELLED, colony_name, executor_type, label, initiator, count
         )
 
     def find_all_running_processes(self) -> list[Process]:
-        """Return the RUNNING processes of all colonies, by starttime ascending."""
+        """Return the `RUNNING` processes of all colonies, earliest start first."""
         data = self._data
         return processes_of(data, data.processes.find({"state": RUNNING}, FIRST))
 
     def find_all_waiting_processes(self) -> list[Process]:
-        """Return the first 1,000 WAITING processes of all colonies, in queue order."""
+        """Return the first 1,000 `WAITING` processes of all colonies, in queue order."""
         data = self._data
         group_by = ("colonyname", "executortype")
         return processes_of(

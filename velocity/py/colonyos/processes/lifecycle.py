@@ -26,11 +26,18 @@ class ProcessLifecycle(Store):
     """State transitions and setters of a single process."""
 
     def assign(self, executor_id: str, process: Process) -> None:
-        """Assign the process to an executor and make it RUNNING, in the database and the object.
+        """Assign a process to an executor and set it to `RUNNING`.
 
-        The stored state decides, not the object's, so only one of two concurrent callers succeeds.
-        waitforparents is ignored. Raises NotFoundError, and ProcessStateError if the process is
-        CANCELLED or already assigned (even if it has finished since).
+        The stored state is checked, not the object's, so only one of several concurrent callers
+        succeeds. `waitforparents` is ignored.
+
+        Args:
+            executor_id: The executor's id.
+            process: The process. The object is updated too.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `CANCELLED` or already assigned, even if it has finished.
         """
         data = self._data
         check_text(executor_id, "executor_id")
@@ -46,10 +53,13 @@ class ProcessLifecycle(Store):
             process.execdeadline = transitions.after(moment, stored["maxexectime"])
 
     def unassign(self, process: Process) -> None:
-        """Requeue the process at its old position as a retry, in the database and the object.
+        """Requeue a process in any state at its original position, as a retry.
 
-        Sets endtime to now, keeps starttime, increments the stored retries and restarts
-        maxwaittime. Works in any state. Does nothing if the process does not exist.
+        Sets `endtime` to now, keeps `starttime`, increments the stored `retries` and restarts
+        `maxwaittime`.
+
+        Args:
+            process: The process. The object is updated too.
         """
         data = self._data
         moment, number = now(), data.sequence.next()
@@ -60,10 +70,12 @@ class ProcessLifecycle(Store):
             copy_written(process, found[1])
 
     def reset_process(self, process: Process) -> None:
-        """Requeue the process at its old position, as if it had been submitted now.
+        """Requeue a process in any state at its original position, with its times reset.
 
-        Keeps retries, errors and output. Updates the database and the object, in any state. Does
-        nothing if the process does not exist.
+        Sets `submissiontime` to now, and keeps `retries`, `errors` and `output`.
+
+        Args:
+            process: The process. The object is updated too.
         """
         data = self._data
         moment, number = now(), data.sequence.next()
@@ -74,10 +86,19 @@ class ProcessLifecycle(Store):
             copy_written(process, found[1])
 
     def mark_successful(self, process_id: str) -> tuple[float, float]:
-        """Set the state to SUCCESS and endtime to now. Repeating the call updates endtime.
+        """Set a process to `SUCCESS` and its `endtime` to now, without resolving its graph.
 
-        Returns the waiting time and the execution time in seconds. Raises NotFoundError, and
-        ProcessStateError if the process is WAITING, FAILED or CANCELLED.
+        Repeating the call updates `endtime`.
+
+        Args:
+            process_id: The process's id.
+
+        Returns:
+            The waiting time and the execution time, in seconds.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `WAITING`, `FAILED` or `CANCELLED`.
         """
         data = self._data
         check_text(process_id, "process_id")
@@ -88,10 +109,15 @@ class ProcessLifecycle(Store):
         return durations(require_found(found, process_id)[0], moment)
 
     def mark_failed(self, process_id: str, errs: list[str]) -> None:
-        """Set the state to FAILED with these errors, and endtime to now.
+        """Set a process to `FAILED` and its `endtime` to now, without resolving its graph.
 
-        The process may be WAITING. Raises NotFoundError, and ProcessStateError if it is SUCCESS,
-        FAILED or CANCELLED.
+        Args:
+            process_id: The process's id.
+            errs: The error messages.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`.
         """
         data = self._data
         check_text(process_id, "process_id")
@@ -103,9 +129,14 @@ class ProcessLifecycle(Store):
         require_found(found, process_id)
 
     def mark_cancelled(self, process_id: str) -> None:
-        """Set the state to CANCELLED and endtime to now. The process may be WAITING.
+        """Set a process to `CANCELLED` and its `endtime` to now, without resolving its graph.
 
-        Raises NotFoundError, and ProcessStateError if it is SUCCESS, FAILED or CANCELLED.
+        Args:
+            process_id: The process's id.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`.
         """
         data = self._data
         check_text(process_id, "process_id")
@@ -116,7 +147,12 @@ class ProcessLifecycle(Store):
         require_found(found, process_id)
 
     def set_process_state(self, process_id: str, state: int) -> None:
-        """Set the state of the process and its attributes, without checks. No time is changed."""
+        """Set the state of the process and its attributes, without checks. No time is changed.
+
+        Args:
+            process_id: The process's id.
+            state: The new state.
+        """
         data = self._data
         check_text(process_id, "process_id")
         checked(state, int, "state")
@@ -126,40 +162,80 @@ class ProcessLifecycle(Store):
         )
 
     def set_input(self, process_id: str, input: list[Any]) -> None:
-        """Set `in`. Raises SchemaError unless it is a list of JSON values."""
+        """Set a process's input to a list of JSON values.
+
+        Args:
+            process_id: The process's id.
+            input: A list of JSON values.
+        """
         _set_list(self._data, process_id, "in", input)
 
     def set_output(self, process_id: str, output: list[Any]) -> None:
-        """Set `out`. Raises SchemaError unless it is a list of JSON values."""
+        """Set a process's output to a list of JSON values.
+
+        Args:
+            process_id: The process's id.
+            output: A list of JSON values.
+        """
         _set_list(self._data, process_id, "out", output)
 
     def set_errors(self, process_id: str, errs: list[str]) -> None:
-        """Set the errors without changing the state."""
+        """Set a process's error messages without changing its state.
+
+        Args:
+            process_id: The process's id.
+            errs: The error messages.
+        """
         _set_texts(self._data, process_id, "errors", errs)
 
     def set_parents(self, process_id: str, parents: list[str]) -> None:
-        """Set the ids of the processes that this one waits for."""
+        """Set the ids of the processes that this one waits for.
+
+        Args:
+            process_id: The process's id.
+            parents: The parents' ids.
+        """
         _set_texts(self._data, process_id, "parents", parents)
 
     def set_children(self, process_id: str, children: list[str]) -> None:
-        """Set the ids of the processes that wait for this one."""
+        """Set the ids of the processes that wait for this one.
+
+        Args:
+            process_id: The process's id.
+            children: The children's ids.
+        """
         _set_texts(self._data, process_id, "children", children)
 
     def set_wait_for_parents(self, process_id: str, waiting_for_parent: bool) -> None:
-        """Set whether the process waits for its parents, in which case it is not a candidate."""
+        """Set whether the process waits for its parents, in which case it is not a candidate.
+
+        Args:
+            process_id: The process's id.
+            waiting_for_parent: Whether it waits.
+        """
         data = self._data
         waits = checked(waiting_for_parent, bool, "waiting_for_parent")
         _set(data, process_id, {"waitforparents": waits})
 
     def set_exec_deadline(self, process: Process, exec_deadline: datetime) -> None:
-        """Set the execution deadline in the database and the object. Assignment resets it."""
+        """Set the execution deadline in the database and the object. Assignment resets it.
+
+        Args:
+            process: The process, identified by `processid`.
+            exec_deadline: A timezone-aware datetime.
+        """
         data = self._data
         moment = utc(exec_deadline, "exec_deadline")
         if _set(data, _id(process), {"execdeadline": moment, "execdeadlineset": True}):
             process.execdeadline = moment
 
     def set_wait_deadline(self, process: Process, wait_deadline: datetime) -> None:
-        """Set the waiting deadline in the database and the object."""
+        """Set the waiting deadline in the database and the object.
+
+        Args:
+            process: The process, identified by `processid`.
+            wait_deadline: A timezone-aware datetime.
+        """
         data = self._data
         moment = utc(wait_deadline, "wait_deadline")
         if _set(data, _id(process), {"waitdeadline": moment}):
@@ -179,7 +255,7 @@ def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed |
         fields = changes(document)
         if not fields:
             return document, fields
-        expected = {"sequence": document["sequence"]}  # the ID may have been reused
+        expected = {"sequence": document["sequence"]}  # the id may have been reused
         if processes.compare_and_swap(process_id, expected, fields, document.version).success:
             return document, fields
 
@@ -187,7 +263,7 @@ def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed |
 def require_found(found: Changed | None, process_id: str) -> Changed:
     """Return the result of apply_transition(). Raises NotFoundError if it is None."""
     if found is None:
-        raise NotFoundError(f"there is no process {process_id!r}")
+        raise NotFoundError(f"process {process_id!r} does not exist")
     return found
 
 

@@ -60,12 +60,17 @@ class ProcessQueue(Store):
         self._claims: dict[tuple[Any, ...], Claim] = {}
 
     def add_process(self, process: Process) -> None:
-        """Add a process, submitted now, in its current state (usually WAITING).
+        """Submit a process in its current state, usually `WAITING`.
 
-        Sets the object's submissiontime, prioritytime and waitdeadline, and a new processid if it
-        has none. Adds its attributes, and an ENV attribute for each item of spec.env. `["*"]` as
-        conditions.executornames is stored as []. Raises SchemaError, and DuplicateKeyError if the
-        ID of the process or of an attribute already exists.
+        Also adds its attributes, and an `ENV` attribute for each item of `spec.env`. `["*"]` as
+        `conditions.executornames` is stored as `[]`.
+
+        Args:
+            process: The process. Its `submissiontime`, `prioritytime`, `waitdeadline` and
+                `attributes` are set, and an empty `processid` is replaced with a new id.
+
+        Raises:
+            DuplicateKeyError: If the id of the process or of an attribute already exists.
         """
         data = self._data
         new = new_process(data, process, now())
@@ -88,10 +93,21 @@ class ProcessQueue(Store):
         processes_per_node: int,
         count: int,
     ) -> list[Process]:
-        """Return the general pool's candidates for such an executor, in queue order.
+        """Return the processes that an executor could run, in queue order.
 
-        cpu is in millicores, memory and storage are in bytes. Raises QueryError if count is
-        negative.
+        Processes that specify `executornames` are excluded; see `find_candidates_by_name`.
+
+        Args:
+            colony_name: The colony's name.
+            executor_type: The executor's type.
+            executor_location_name: The executor's location, ignoring case.
+            cpu: The executor's CPU in millicores.
+            memory: The executor's memory in bytes.
+            storage: The executor's storage in bytes.
+            nodes: The executor's number of nodes.
+            processes: The number of processes that the executor can run.
+            processes_per_node: The number of processes that it can run per node.
+            count: The maximum number of results.
         """
         data = self._data
         where = candidates(
@@ -122,7 +138,21 @@ class ProcessQueue(Store):
         processes_per_node: int,
         count: int,
     ) -> list[Process]:
-        """Like find_candidates, for the processes that specify this executor by name."""
+        """Like `find_candidates`, for the processes that specify this executor by name.
+
+        Args:
+            colony_name: The colony's name.
+            executor_name: The executor's name.
+            executor_type: The executor's type.
+            executor_location_name: The executor's location, ignoring case.
+            cpu: The executor's CPU in millicores.
+            memory: The executor's memory in bytes.
+            storage: The executor's storage in bytes.
+            nodes: The executor's number of nodes.
+            processes: The number of processes that the executor can run.
+            processes_per_node: The number of processes that it can run per node.
+            count: The maximum number of results.
+        """
         data = self._data
         where = candidates(
             colony_name,
@@ -153,10 +183,28 @@ class ProcessQueue(Store):
         processes_per_node: int = COUNT_MAX,
         count: int = 1,
     ) -> Process | None:
-        """Assign the first candidate to this executor and return it, or None if there is none.
+        """Atomically assign the first matching process in the queue to an executor.
 
-        The general pool and the processes that specify the executor by name form one queue. No two
-        callers get the same process. count has no effect.
+        Processes that specify the executor by name share one queue with those that specify none. No
+        two callers get the same process. The default resources are unlimited, and the default
+        numbers of nodes and processes are 127.
+
+        Args:
+            colony_name: The colony's name.
+            executor_id: The executor's id.
+            executor_name: The executor's name.
+            executor_type: The executor's type.
+            executor_location: The executor's location, ignoring case.
+            cpu: The executor's CPU in millicores.
+            memory: The executor's memory in bytes.
+            storage: The executor's storage in bytes.
+            nodes: The executor's number of nodes.
+            processes: The number of processes that the executor can run.
+            processes_per_node: The number of processes that it can run per node.
+            count: Ignored.
+
+        Returns:
+            The assigned process, or None if there is no candidate.
         """
         data = self._open or self._data  # _data raises if the adapter is closed
         claim = self._claim_for(
@@ -247,5 +295,5 @@ def _insert_with_attributes(data: Data, new: NewProcess) -> None:
     try:
         data.db.batch(added)
     except DuplicateKeyError as error:
-        what = f"process {new.id!r}, or an attribute of it,"
+        what = f"process {new.id!r} or one of its attributes"
         raise DuplicateKeyError(f"{what} already exists: {error}") from None

@@ -17,54 +17,95 @@ class ProcessRemoval(Store):
     """Removal of processes. Removing a process that does not exist is not an error."""
 
     def remove_process_by_id(self, process_id: str) -> None:
-        """Remove a process, in a graph or not."""
+        """Remove a process and its attributes, even if it is in a graph.
+
+        Args:
+            process_id: The process's id.
+        """
         self._remove_processes({"_id": process_id}, process_id=process_id)
 
     def remove_all_processes(self) -> None:
-        """Remove every process of every colony; the graphs stay."""
+        """Remove all processes and their attributes. Graphs remain."""
         self._remove_processes({})
 
     def remove_all_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's processes outside graphs."""
+        """Remove a colony's processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         matching = {"colonyname": colony_name, **_OUTSIDE_GRAPHS}
         self._remove_processes(matching, colony_name=colony_name)
 
     def remove_all_waiting_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's WAITING processes outside graphs."""
+        """Remove a colony's `WAITING` processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes_in_state(colony_name, WAITING, _OUTSIDE_GRAPHS)
 
     def remove_all_running_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's RUNNING processes outside graphs."""
+        """Remove a colony's `RUNNING` processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes_in_state(colony_name, RUNNING, _OUTSIDE_GRAPHS)
 
     def remove_all_successful_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's SUCCESS processes outside graphs."""
+        """Remove a colony's `SUCCESS` processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes_in_state(colony_name, SUCCESS, _OUTSIDE_GRAPHS)
 
     def remove_all_failed_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's FAILED processes outside graphs."""
+        """Remove a colony's `FAILED` processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes_in_state(colony_name, FAILED, _OUTSIDE_GRAPHS)
 
     def remove_all_cancelled_processes_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's CANCELLED processes outside graphs."""
+        """Remove a colony's `CANCELLED` processes outside graphs, and their attributes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes_in_state(colony_name, CANCELLED, _OUTSIDE_GRAPHS)
 
     def remove_all_processes_by_process_graph_id(self, process_graph_id: str) -> None:
-        """Remove a graph's processes; the graph stays."""
-        if process_graph_id == "":  # the value for processes outside graphs, not a graph's ID
+        """Remove a graph's processes and their attributes. The graph remains.
+
+        Args:
+            process_graph_id: The graph's id.
+        """
+        if process_graph_id == "":  # the value for processes outside graphs, not a graph's id
             _ = self._data
             return
         matching = {"processgraphid": process_graph_id}
         self._remove_processes(matching, process_graph_id=process_graph_id)
 
     def remove_all_processes_in_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's processes in graphs; the graphs stay."""
+        """Remove a colony's processes in graphs, and their attributes. The graphs remain.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_processes({"colonyname": colony_name, **_IN_GRAPHS}, colony_name=colony_name)
 
     def remove_all_processes_in_process_graphs_by_colony_name_with_state(
         self, colony_name: str, state: int
     ) -> None:
-        """Remove a colony's processes in graphs that are in a state; the graphs stay."""
+        """Remove a colony's processes that have this state and are in graphs. Graphs remain.
+
+        Args:
+            colony_name: The colony's name.
+            state: The state to match.
+        """
         _ = self._data
         self._remove_processes_in_state(colony_name, checked(state, int, "state"), _IN_GRAPHS)
 

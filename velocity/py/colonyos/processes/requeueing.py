@@ -12,7 +12,7 @@ from velocity.py.colonyos.storage.store import Data, Step
 
 
 def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
-    """Put the running processes that match back to their places in the queue.
+    """Requeue the matching running processes at their original positions.
 
     They keep prioritytime, retries and deadlines. Their attributes become PENDING.
     """
@@ -23,7 +23,7 @@ def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
             "assignedexecutorid": "",
             "starttime": ZERO_TIME,
             "endtime": ZERO_TIME,
-            "execdeadline": exec_deadline(process),  # starttime, which may decide it, goes
+            "execdeadline": exec_deadline(process),  # it may depend on starttime, which is cleared
             "execdeadlineset": True,
             "order": process["prioritytime"],
             "statesequence": data.sequence.next(),
@@ -32,7 +32,7 @@ def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
 
 
 def exec_deadline(process: Mapping[str, Any] | Document) -> datetime:
-    """When a process's execution has to end: as set, else its longest time after its start."""
+    """Return the execution deadline: the stored one if set, else starttime plus maxexectime."""
     start: datetime = process["starttime"]
     deadline: datetime = process["execdeadline"]
     if process["execdeadlineset"] or process["maxexectime"] <= 0 or start == ZERO_TIME:

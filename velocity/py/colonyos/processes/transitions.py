@@ -59,9 +59,11 @@ def assigned(process: Document, executor_id: str, moment: datetime, number: int)
     """Assign the process to an executor."""
     if process["isassigned"]:
         holder = process["assignedexecutorid"]
-        raise ProcessStateError(f"process {process.id!r} is already assigned to {holder!r}")
+        raise ProcessStateError(
+            f"process {process.id!r} is already assigned to executor {holder!r}"
+        )
     if process["state"] == CANCELLED:
-        raise ProcessStateError(f"process {process.id!r} is CANCELLED: it cannot be assigned")
+        raise ProcessStateError(f"process {process.id!r} is CANCELLED and cannot be assigned")
     return claimed(executor_id, moment, number)
 
 
@@ -166,4 +168,4 @@ def _check_transition(process: Document, target: int, *forbidden: int) -> None:
     state = process["state"]
     if state in forbidden:
         old, new = STATE_NAMES[state], STATE_NAMES[target]
-        raise ProcessStateError(f"process {process.id!r} is {old}: it cannot become {new}")
+        raise ProcessStateError(f"process {process.id!r} is {old} and cannot become {new}")

@@ -1,7 +1,7 @@
-"""assign_process: a claim by an executor that the database knows, as the server makes it.
+"""assign_process: a claim by a registered executor, as the ColonyOS server makes it.
 
-A process outside of graphs is claimed in one step of the core, as select_and_assign does it. One
-that belongs to a graph takes a transaction, for its graph changes with it.
+A process outside graphs is claimed by one atomic operation of the core, as in select_and_assign. A
+process in a graph requires a transaction, because the graph changes too.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class CachedExecutor(NamedTuple):
 
 
 class Assignment(ProcessQueue):
-    """Claims that take the process's graph along."""
+    """Claims that also update the process's graph."""
 
     def __init__(
         self,
@@ -63,14 +63,26 @@ class Assignment(ProcessQueue):
         memory: int = RESOURCE_MAX,
         storage: int = RESOURCE_MAX,
     ) -> Process | None:
-        """Give the first candidate of the queue to an executor of the colony, which is alive.
+        """Atomically assign the first matching process to an executor, and record its heartbeat.
 
-        executor_id: its id, or else its name. As select_and_assign with the executor's own name,
-        type and location; a process with parents gets their outputs as its input, and its graph is
-        resolved, all in one step. None when there is no candidate, or assignments are paused.
-        Raises NotFoundError when there is no such executor.
+        This is `select_and_assign` with the executor's stored name, type and location. In the same
+        transaction, a process in a graph receives its parents' outputs as its input and the graph
+        is resolved. Resources are unlimited by default.
+
+        Args:
+            colony_name: The colony's name.
+            executor_id: The executor's id or, if no id matches, its name.
+            cpu: The executor's CPU in millicores.
+            memory: The executor's memory in bytes.
+            storage: The executor's storage in bytes.
+
+        Returns:
+            The assigned process, or None if there is no candidate or the colony is paused.
+
+        Raises:
+            NotFoundError: If the executor does not exist or is `UNREGISTERED`.
         """
-        data = self._open or self._data  # which raises
+        data = self._open or self._data  # _data raises if the adapter is closed
         key: tuple[Any, ...] = (colony_name, executor_id)
         if not cpu is memory is storage is RESOURCE_MAX:
             key += (cpu, memory, storage, type(cpu), type(memory), type(storage))
@@ -150,14 +162,14 @@ def _assign(
 
 
 def _executor(data: Data, colony_name: str, executor_id: str) -> Document:
-    """The colony's executor with this id or else this name, unless it was removed."""
+    """Return the colony's executor with this id or else this name, unless it is UNREGISTERED."""
     for name in ("executorid", "executorname"):
         wanted = {name: executor_id, "colonyname": colony_name}
         executor = data.executors.find_one(wanted, "sequence")
         if executor is not None and executor["state"] == UNREGISTERED:
-            # A younger one may have the id.
+            # A newer executor may have the same id.
             registered = {**wanted, "state": {"$ne": UNREGISTERED}}
             executor = data.executors.find_one(registered, "sequence")
         if executor is not None:
             return executor
-    raise NotFoundError(f"there is no executor {executor_id!r} in colony {colony_name!r}")
+    raise NotFoundError(f"executor {executor_id!r} is not registered in colony {colony_name!r}")

@@ -1,6 +1,6 @@
-"""Pauses: colonies whose executors are given nothing, until somebody says otherwise.
+"""Paused colonies, in which assign_process assigns nothing.
 
-The names are stored, so that a pause outlives a restart.
+Their names are stored, so a pause survives a restart.
 """
 
 from __future__ import annotations
@@ -16,15 +16,29 @@ class Pauses(Store):
     """Assignments of a colony, paused and resumed."""
 
     def pause_assignments(self, colony_name: str) -> None:
-        """Have assign_process give nothing to the colony's executors; what runs goes on."""
+        """Stop `assign_process` from assigning a colony's processes, even after a restart.
+
+        Running processes are not affected.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._set_paused(colony_name, True)
 
     def resume_assignments(self, colony_name: str) -> None:
-        """End a pause; nothing when there is none."""
+        """Resume assignments in a paused colony.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._set_paused(colony_name, False)
 
     def are_assignments_paused(self, colony_name: str) -> bool:
-        """Whether assign_process gives nothing to the colony's executors."""
+        """Return True if assignments in the colony are paused.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         return is_paused(data, colony_name)
@@ -36,7 +50,7 @@ class Pauses(Store):
 
 
 def is_paused(data: Data, colony_name: str) -> bool:
-    """Whether a colony is paused: quick, since it is asked before each assignment."""
+    """Return True if the colony is paused. Called before each assignment, so it must be fast."""
     document = data.security.get(PAUSED)
     return document is not None and colony_name in json.loads(document["value"])
 

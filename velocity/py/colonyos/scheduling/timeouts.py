@@ -1,9 +1,9 @@
-"""Processes that ran or waited for too long: the server looks for them once a second.
+"""Timeouts of processes that ran or waited too long. A server checks them once per second.
 
-Indexes give the processes that are due, so a look costs next to nothing while there are none. A
-claimed process ends at its start plus its maxexectime, and no index has that sum. So for each
-maxexectime in use, the index `exectime` gives the process that has run the longest. Where very many
-times are in use, one query groups the processes by them.
+Indexes find the overdue processes, so a check costs almost nothing if there are none. A claimed
+process's deadline is starttime plus maxexectime, and no index holds that sum. Instead, the index
+`exectime` gives the longest-running process for each maxexectime in use. If many values are in use,
+one aggregation groups the processes by them.
 """
 
 from __future__ import annotations
@@ -31,24 +31,32 @@ from velocity.py.colonyos.workflows.workflows import Workflows
 
 EXECUTION = "Maximum execution time limit exceeded"
 WAITING_TIME = "Maximum waiting time limit exceeded"
-TIMES_ASKED = 8  # one by one
+TIMES_ASKED = 8  # maxexectime values that are queried individually
 
 
 class Timeouts(Workflows):
     """Deadlines."""
 
     def handle_timeouts(self, now: datetime | None = None) -> int:
-        """time_out_processes, and how many there were."""
+        """Call `time_out_processes`, and return the number of processes that timed out.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time.
+        """
         return len(self.time_out_processes(now))
 
     def time_out_processes(self, now: datetime | None = None) -> list[Process]:
         """Fail or requeue the processes that are past their deadline, and return them.
 
-        A RUNNING process past execdeadline is failed when it has been tried maxretries times
-        (never if that is -1), else it goes back to the queue, a retry; not if its maxexectime is -1
-        or its deadline was never set. A WAITING process past waitdeadline is failed, if its
-        maxwaittime is above 0. What fails takes its graph along.
-        Each process is an atomic step of its own. now: an aware datetime, the time if None.
+        A `RUNNING` process past `execdeadline` is requeued until it has been retried `maxretries`
+        times (without limit if that is -1), and then fails. It never times out if `maxexectime` is
+        -1 or it has no deadline. A `WAITING` process past `waitdeadline` fails if `maxwaittime` is
+        positive. A failure also fails the process's graph.
+
+        Each process is updated in its own atomic operation.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time.
         """
         data = self._data
         moment = time_now() if now is None else utc(now, "now")
@@ -67,10 +75,10 @@ class Timeouts(Workflows):
 
 
 def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
-    """Each longest time that a running process has, and when the first of these processes began."""
+    """Yield each maxexectime of the running processes, with its earliest starttime."""
     longest = 0
     for _ in range(TIMES_ASKED):
-        # The range of the index begins at the first limit that is named, the higher one.
+        # The index scan starts at the first bound in the filter, so the higher one comes first.
         more = {"$and": [{"maxexectime": {"$gt": longest}}], **RUNS_FOR_A_TIME}
         oldest = data.processes.find_one(more, ["maxexectime", "starttime"])
         if oldest is None:
@@ -84,7 +92,7 @@ def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
 
 
 def _ran_too_long(data: Data, moment: datetime) -> Iterator[Document]:
-    """What runs and may be past its deadline, and nothing else."""
+    """Yield the running processes that may be past their deadline."""
     for longest, oldest in _oldest_of_each_time(data):
         latest = transitions.after(moment, -longest)
         if oldest < latest:
@@ -101,7 +109,7 @@ def _waited_too_long(data: Data, moment: datetime) -> Iterator[Document]:
 
 
 def _after_timeout(process: Document, moment: datetime, number: int) -> dict[str, Any]:
-    """What becomes of a process; {} when it is not past a deadline."""
+    """Return the fields that a timeout changes, or {} if no deadline has passed."""
     if process["state"] == RUNNING and process["maxexectime"] != NOTSET:
         deadline = exec_deadline(process)
         if ZERO_TIME < deadline < moment:

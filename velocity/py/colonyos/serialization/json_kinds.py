@@ -1,10 +1,10 @@
-"""What the fields of JSON objects may be, and the Python that reads and writes each.
+"""The kinds of fields in JSON objects, and the code templates that read and write each.
 
-A kind is source text for json_object.py, where $value stands for the expression that gives the
-field's value and is evaluated once, $where for the text "Type.field" that errors name, $default
-for the field's default and $type for the nested class. Usual values are handled in the text
-itself, by their exact type. The rest goes to the functions that NAMES lists: they take what is
-right, too, turn None into the default and raise SchemaError, naming the field.
+json_object.py expands the templates. $value is the expression for the field's value and is
+evaluated once, $where is the "Type.field" for error messages, $default is the field's default, and
+$type is the nested class. The templates handle common values inline, by exact type. Other values go
+to the functions in NAMES, which accept any valid value, replace None with the default, and raise
+SchemaError with the field's name.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from velocity.py.colonyos.serialization.json_values import copy_json, digits, qu
 
 @dataclass(frozen=True)
 class Kind:
-    """Expressions; `own` in them: nobody else holds the lists and dicts of what is read.
+    """The expression templates of a kind. `own` in them means that the input need not be copied.
 
-    read gives the field's value from one that json.loads made, write the value for to_dict, text
-    the value as JSON; that one may raise anything for a value of a wrong type, None among them.
-    missing stands for the value of a key that is not there.
+    `read` converts a value from json.loads to the field's value, and `write` converts that for
+    to_dict. `text` encodes it as JSON, and may raise any exception for None or a wrong type.
+    `missing` is the value of an absent key.
     """
 
     read: str
@@ -36,25 +36,41 @@ class Kind:
 
 
 class Null(dict[str, Any]):
-    """An object that was null: like an empty one, and null again when it is written so."""
+    """An empty dict that was read from null, and is written as null while it stays empty."""
 
 
-def wrong(where: str, wants: str, value: Any) -> NoReturn:
-    """Raise the SchemaError of a wrong value."""
-    raise SchemaError(f"{where}: wants {wants}, not {type(value).__name__}")
+_TYPE_NAMES: dict[type, str] = {
+    str: "a string",
+    int: "an integer",
+    float: "a number",
+    bool: "a boolean",
+    list: "a list",
+    dict: "a dict",
+    datetime: "a datetime",
+}
+
+
+def wrong(where: str, expected: type, value: Any) -> NoReturn:
+    """Raise SchemaError for a value of the wrong type."""
+    name = _TYPE_NAMES.get(expected) or f"an instance of {expected.__name__}"
+    raise SchemaError(f"{where} must be {name}, got {type(value).__name__}")
+
+
+def _wrong_item(where: str, expected: type, item: Any) -> NoReturn:
+    wrong(f"each item of {where}", expected, item)
 
 
 def _text(value: Any, where: str, default: str) -> str:
     if value is None:
         return default
-    return value if isinstance(value, str) else wrong(where, "text", value)
+    return value if isinstance(value, str) else wrong(where, str, value)
 
 
 def _whole(value: Any, where: str) -> int:
     if value is None:
         return 0
     if isinstance(value, bool) or not isinstance(value, int):
-        wrong(where, "a whole number", value)
+        wrong(where, int, value)
     return value
 
 
@@ -62,27 +78,27 @@ def _real(value: Any, where: str) -> float:
     if value is None:
         return 0.0
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        wrong(where, "a number", value)
+        wrong(where, float, value)
     try:
         number = float(value)
     except OverflowError:
         number = math.inf
     if not math.isfinite(number):
-        raise SchemaError(f"{where}: JSON cannot hold {value!r} as a number with a fraction")
+        raise SchemaError(f"{where} must be a finite floating-point number, got {value!r:.80}")
     return number
 
 
 def _flag(value: Any, where: str) -> bool:
     if value is None:
         return False
-    return value if isinstance(value, bool) else wrong(where, "true or false", value)
+    return value if isinstance(value, bool) else wrong(where, bool, value)
 
 
 def _array(value: Any, where: str) -> list[Any]:
     if value is None:
         return []
     if not isinstance(value, (list, tuple)):
-        wrong(where, "a list", value)
+        wrong(where, list, value)
     copy: list[Any] = copy_json(value, where)
     return copy
 
@@ -91,7 +107,7 @@ def _mapping(value: Any, where: str) -> dict[str, Any]:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        wrong(where, "an object", value)
+        wrong(where, dict, value)
     copy: dict[str, Any] = copy_json(value, where)
     return copy
 
@@ -100,10 +116,10 @@ def _texts(value: Any, where: str) -> list[str]:
     if value is None:
         return []
     if not isinstance(value, (list, tuple)):
-        wrong(where, "a list of text", value)
+        wrong(where, list, value)
     for each in value:
         if not isinstance(each, str):
-            wrong(where, "a list of text", each)
+            _wrong_item(where, str, each)
     return list(value)
 
 
@@ -111,17 +127,19 @@ def _text_map(value: Any, where: str) -> dict[str, str]:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        wrong(where, "an object of text", value)
+        wrong(where, dict, value)
     for key, each in value.items():
-        if not isinstance(key, str) or not isinstance(each, str):
-            wrong(f"{where}.{key}", "text", each if isinstance(key, str) else key)
+        if not isinstance(key, str):
+            wrong(f"the key of {where}.{key}", str, key)
+        if not isinstance(each, str):
+            wrong(f"{where}.{key}", str, each)
     return dict(value)
 
 
 def _object(value: Any, where: str, kind: Any, own: bool) -> Any:
     if value is None:
         return kind()
-    return kind.read(value, own) if isinstance(value, dict) else wrong(where, "an object", value)
+    return kind.read(value, own) if isinstance(value, dict) else wrong(where, dict, value)
 
 
 def _maybe_object(value: Any, where: str, kind: Any, own: bool) -> Any:
@@ -133,7 +151,7 @@ def _objects(value: Any, where: str, kind: Any, own: bool) -> list[Any]:
         []
         if value is None
         else [
-            kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
+            kind.read(each, own) if isinstance(each, dict) else _wrong_item(where, dict, each)
             for each in _sequence(value, where)
         ]
     )
@@ -144,7 +162,7 @@ def _object_map(value: Any, where: str, kind: Any, own: bool) -> dict[str, Any]:
         {}
         if value is None
         else {
-            key: kind.read(each, own) if isinstance(each, dict) else wrong(where, "objects", each)
+            key: kind.read(each, own) if isinstance(each, dict) else _wrong_item(where, dict, each)
             for key, each in _pairs(value, where)
         }
     )
@@ -158,7 +176,7 @@ def _write_object(value: Any, where: str, kind: Any) -> dict[str, Any]:
     if value is None:
         value = kind()
     if not isinstance(value, kind):
-        wrong(where, kind.__name__, value)
+        wrong(where, kind, value)
     written: dict[str, Any] = value.to_dict()
     return written
 
@@ -172,7 +190,7 @@ def _write_objects(value: Any, where: str, kind: Any) -> list[Any]:
         []
         if value is None
         else [
-            each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
+            each.to_dict() if isinstance(each, kind) else _wrong_item(where, kind, each)
             for each in _sequence(value, where)
         ]
     )
@@ -183,7 +201,7 @@ def _write_object_map(value: Any, where: str, kind: Any) -> dict[str, Any]:
         {}
         if value is None
         else {
-            key: each.to_dict() if isinstance(each, kind) else wrong(where, kind.__name__, each)
+            key: each.to_dict() if isinstance(each, kind) else _wrong_item(where, kind, each)
             for key, each in _pairs(value, where)
         }
     )
@@ -194,15 +212,15 @@ def _write_null_map(value: Any, where: str, kind: Any) -> dict[str, Any] | None:
 
 
 def _sequence(value: Any, where: str) -> list[Any] | tuple[Any, ...]:
-    return value if isinstance(value, (list, tuple)) else wrong(where, "a list", value)
+    return value if isinstance(value, (list, tuple)) else wrong(where, list, value)
 
 
 def _pairs(value: Any, where: str) -> ItemsView[str, Any]:
     if not isinstance(value, dict):
-        wrong(where, "an object", value)
+        wrong(where, dict, value)
     for key in value:
         if not isinstance(key, str):
-            wrong(where, "text as a key", key)
+            wrong(f"each key of {where}", str, key)
     return value.items()
 
 
@@ -280,7 +298,7 @@ OBJECT_MAP = Kind(
     "WRITE_OBJECT_MAP($value, $where, $type)",
     "JSON(WRITE_OBJECT_MAP($value, $where, $type), $where)",
 )
-# Null stays null; a key that is missing is an empty object all the same.
+# A null is preserved, but a missing key becomes an empty object.
 NULL_MAP = Kind(
     "READ_NULL_MAP($value, $where, $type, own)",
     "WRITE_NULL_MAP($value, $where, $type)",
@@ -327,7 +345,7 @@ NAMES: dict[str, Any] = {
 
 
 def kind_of(hint: Any, object_type: type) -> tuple[Kind, type | None]:
-    """The kind for a field's type, and the class of the objects in it, if there are any."""
+    """Return the kind for a type hint, and the class of its nested objects, if any."""
     plain = {str: TEXT, int: WHOLE, float: REAL, bool: FLAG, datetime: TIME, Any: ANY}
     if hint in plain:
         return plain[hint], None

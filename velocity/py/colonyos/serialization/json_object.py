@@ -29,12 +29,12 @@ def omitted(default: Any) -> Any:
 
 
 def named(key: str, default: Any) -> Any:
-    """A field with another key than its name, which Python has for itself."""
+    """A field whose JSON key differs from its name, for example because the key is a keyword."""
     return _field(default, {_KEY: key})
 
 
 def nullable() -> Any:
-    """A field of objects by name, empty at first, in which a null that was read stays null."""
+    """A field that maps names to objects, is empty by default, and preserves a JSON null."""
     return _field(dict, {_KIND: NULL_MAP})
 
 
@@ -45,11 +45,11 @@ def _field(default: Any, metadata: dict[str, Any]) -> Any:
 
 
 class JSONObject:
-    """Base of the types that travel as JSON.
+    """The base class of the types that convert to and from JSON.
 
-    Reading ignores unknown keys and takes a missing or null one as the field's default. Writing
-    takes None as the default, too. Both raise SchemaError, which names the type and the field, for
-    a value of a wrong type.
+    Reading ignores unknown keys and uses the default for a missing or null key. Writing uses the
+    default for None. For a value of the wrong type, both raise `SchemaError` with the class and
+    field.
     """
 
     _codec: ClassVar[_Codec]
@@ -58,29 +58,52 @@ class JSONObject:
         cls._codec = _Codec(cls)  # not inherited, because a subclass may add fields
 
     def to_dict(self) -> dict[str, Any]:
-        """The object as json.dumps takes it. It shares no list or dict with this one."""
+        """Return the object as a dict of JSON values that shares no list or dict with it."""
         return self._codec.to_dict(self)
 
     def to_json(self) -> str:
-        """The object as JSON text."""
+        """Return the object as a JSON string."""
         return self._codec.to_json(self)
 
     @classmethod
     def from_dict(cls: type[J], d: dict[str, Any]) -> J:
-        """The object that a dict from json.loads tells; they share no list or dict."""
+        """Create an object from a dict of JSON values.
+
+        Args:
+            d: The dict. Its lists and dicts are copied. Unknown keys are ignored, and missing or
+                None values get the default.
+
+        Raises:
+            SchemaError: If a value has the wrong type.
+        """
         if not isinstance(d, dict):
-            wrong(cls.__name__, "an object", d)
+            wrong(f"the data for {cls.__name__}", dict, d)
         return cls.read(d, False)
 
     @classmethod
     def from_json(cls: type[J], s: str | bytes) -> J:
-        """The object that JSON text tells."""
+        """Create an object from JSON.
+
+        Args:
+            s: A JSON object as a string or UTF-8 bytes. Unknown keys are ignored, and missing or
+                null values get the default.
+
+        Raises:
+            SchemaError: If the JSON is invalid or a value has the wrong type.
+        """
         d = read_json(s, cls.__name__)
-        return cls.read(d, True) if type(d) is dict else wrong(cls.__name__, "an object", d)
+        if type(d) is not dict:
+            wrong(f"the data for {cls.__name__}", dict, d)
+        return cls.read(d, True)
 
     @classmethod
     def read(cls: type[J], d: dict[str, Any], own: bool) -> J:
-        """from_dict for a dict that nobody else holds (own): its lists and dicts are taken over."""
+        """Like `from_dict`, but use the lists and dicts of `d` without copying if `own` is True.
+
+        Args:
+            d: A dict of JSON values.
+            own: Whether the object may keep the lists and dicts of `d`.
+        """
         result: J = cls._codec.read(d, own)
         return result
 
@@ -174,7 +197,7 @@ def _to_json(fields: list[_Field]) -> list[str]:
         lines += [f"  s = f'{text}'", "  return f'{{{s[:-1]}}}'"]
     else:
         lines.append(f"  return f'{{{{{text[:-1]}}}}}'")
-    # A value of another type than usual: to_dict takes it, or says what is wrong with it.
+    # For an uncommon type, fall back to to_dict, which converts the value or reports the error.
     return [
         *lines,
         " except (TypeError, ValueError, KeyError, AttributeError, RecursionError):",

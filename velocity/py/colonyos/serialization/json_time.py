@@ -1,4 +1,4 @@
-"""Times as ColonyOS writes them: RFC 3339 text, always in UTC, Go's unset time included."""
+"""Times in the ColonyOS format: RFC 3339 strings in UTC, including Go's zero time."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _RFC3339 = re.compile(
 
 
 def write_time(time: Any, where: str) -> str:
-    """RFC 3339 in UTC, with the digits of the fraction that it needs, six at most.
+    """Format a datetime as RFC 3339 in UTC, with up to six fractional digits.
 
-    where: the field, for SchemaError, which is raised for what is no aware datetime.
+    Raises SchemaError, with the field name `where`, unless it is a timezone-aware datetime.
     """
     if time is ZERO_TIME:
         return _ZERO_TEXT
@@ -31,10 +31,10 @@ def write_time(time: Any, where: str) -> str:
 
 
 def read_time(value: Any, where: str) -> datetime:
-    """The time that RFC 3339 text tells, in UTC, without what is finer than a microsecond.
+    """Parse an RFC 3339 string to a datetime in UTC, truncated to microseconds.
 
-    None is ZERO_TIME; an aware datetime is taken, too. Times before year 1 are ZERO_TIME: a zone
-    west of Greenwich writes it so. Raises SchemaError.
+    Also accepts an aware datetime. None gives ZERO_TIME, and so do times before year 1, which is
+    how zones west of Greenwich write it. Raises SchemaError.
     """
     if value is None or value == _ZERO_TEXT:
         return ZERO_TIME
@@ -42,7 +42,7 @@ def read_time(value: Any, where: str) -> datetime:
         return utc(value, where)
     parts = _RFC3339.fullmatch(value) if isinstance(value, str) else None
     if parts is None:
-        raise SchemaError(f"{where}: wants a time as RFC 3339 has it, not {value!r}")
+        raise SchemaError(f"{where} must be an RFC 3339 timestamp, got {value!r:.80}")
     year, month, day, hour, minute, second, fraction, sign, hours, minutes = parts.groups()
     if year == "0000":
         return ZERO_TIME
@@ -61,19 +61,19 @@ def read_time(value: Any, where: str) -> datetime:
             return time
         return _shifted(time, sign, int(hours), int(minutes))
     except (ValueError, OverflowError) as error:
-        raise SchemaError(f"{where}: no such time: {value!r}") from error
+        raise SchemaError(f"{where} must be a valid date and time, got {value!r}") from error
 
 
 def utc(time: Any, where: str) -> datetime:
-    """The same moment in UTC. Raises SchemaError for what is no aware datetime."""
+    """Convert a datetime to UTC. Raises SchemaError unless it is timezone-aware."""
     if not isinstance(time, datetime) or time.tzinfo is None:
-        raise SchemaError(f"{where}: wants a datetime with a time zone, not {time!r}")
+        raise SchemaError(f"{where} must be a timezone-aware datetime, got {time!r:.80}")
     if time.tzinfo is timezone.utc:
         return time
     try:
         return time.astimezone(timezone.utc)
     except OverflowError as error:
-        raise SchemaError(f"{where}: {time!r} is out of the range of UTC") from error
+        raise SchemaError(f"{where} must be in the years 1 to 9999 in UTC, got {time}") from error
 
 
 def unix_nanoseconds(time: datetime) -> int:

@@ -1,7 +1,7 @@
-"""Free-form JSON: values that a program keeps in a process, checked, copied, read and written.
+"""Validates, copies, reads and writes the free-form JSON values of a process.
 
-What JSON cannot hold as it is (NaN, bytes, sets, keys that are no text) is a SchemaError that
-names the place. A tuple is written as a list. Integers have any size.
+A value that JSON cannot represent (NaN, bytes, a set, a non-string key) raises SchemaError with its
+path. Tuples are written as lists. Integers can have any size.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _PLAIN = frozenset({str, int, bool, type(None)})
 
 
 def _refuse_constant(name: str) -> Any:
-    raise ValueError(f"{name} is no JSON")
+    raise ValueError(f"{name} is not a JSON value")
 
 
 def _finite(text: str) -> float:
@@ -35,11 +35,11 @@ digits: Callable[[int], str] = int.__repr__
 
 
 def _refuse(value: Any) -> Any:
-    raise TypeError(f"JSON cannot hold a {type(value).__name__}")
+    raise TypeError(f"{type(value).__name__} is not a JSON type")
 
 
-# Made once: a JSONEncoder makes one for every value, which takes longer than most of them. Without
-# markers for what it is inside of: a value that holds itself ends in a RecursionError.
+# Created once, because JSONEncoder creates one per call, which takes longer than most encodings. It
+# does not check for circular references, so those raise RecursionError.
 _make_encoder: Callable[..., Any] = json.encoder.c_make_encoder  # type: ignore[attr-defined]
 _encode = _make_encoder(None, _refuse, quote, None, ":", ",", False, False, False)
 _scan: Callable[[str, int], tuple[Any, int]] = _DECODER.scan_once  # type: ignore[attr-defined]
@@ -53,16 +53,16 @@ def write_json(value: Any, where: str) -> str:
             _check_keys(value)
         return text
     except (TypeError, ValueError, RecursionError) as error:
-        copy_json(value, where)  # says what is wrong, and where
+        copy_json(value, where)  # raises an error with the value's path
         raise SchemaError(f"{where}: {error}") from error
 
 
 def _check_keys(value: Any) -> None:
-    """Refuse keys that are no text, of which the encoder would make text."""
+    """Reject non-string keys, which the encoder would convert to strings."""
     if isinstance(value, dict):
         for key in value:
             if not isinstance(key, str):
-                raise TypeError("a key has to be text")
+                raise TypeError("keys must be strings")
         value = value.values()
     elif not isinstance(value, (list, tuple)):
         return
@@ -72,8 +72,11 @@ def _check_keys(value: Any) -> None:
 
 
 def to_hold(value: Any, where: str) -> Any:
-    """What a document is to hold for a list or dict: itself if all that is in it is plain, which is
-    quicker both ways, else JSON text. Raises SchemaError."""
+    """Return the stored form of a list or dict. Raises SchemaError.
+
+    That is the value itself if all its items are plain, which is faster to write and read, and a
+    JSON string otherwise.
+    """
     kind = type(value)
     if kind is list and _all_plain(value):
         return value
@@ -83,11 +86,11 @@ def to_hold(value: Any, where: str) -> Any:
 
 
 def _all_plain(values: Iterable[Any]) -> bool:
-    """Whether a document surely has these values as JSON does."""
+    """Return True if a document is certain to store these values exactly as JSON would."""
     for each in values:
         kind = type(each)
         if kind is str:
-            if not each.isascii():  # it may be no Unicode
+            if not each.isascii():  # it may contain surrogates
                 return False
         elif kind is int:
             if not -(2**63) <= each < 2**63:
@@ -108,18 +111,18 @@ def _all_text(keys: Iterable[Any]) -> bool:
 
 
 def read_own_json(text: str) -> Any:
-    """The value that write_json has written."""
+    """Decode the output of write_json."""
     return _scan(text, 0)[0]
 
 
 def read_json(text: Any, what: str) -> Any:
-    """The value of JSON text (str, or bytes in UTF-8). Raises SchemaError, naming what."""
+    """Decode a JSON string or UTF-8 bytes. Raises SchemaError with the name `what`."""
     try:
         if isinstance(text, (bytes, bytearray)):
             text = text.decode()
         return _DECODER.decode(text)
     except (TypeError, ValueError, RecursionError) as error:
-        raise SchemaError(f"{what}: no JSON: {error}") from error
+        raise SchemaError(f"invalid JSON for {what}: {error}") from error
 
 
 def copy_json(value: Any, where: str) -> Any:
@@ -127,7 +130,7 @@ def copy_json(value: Any, where: str) -> Any:
     try:
         return _copied(value, where)
     except RecursionError as error:
-        raise SchemaError(f"{where}: nested too deeply, or holds itself") from error
+        raise SchemaError(f"{where} is nested too deeply or contains itself") from error
 
 
 def _copied(value: Any, where: str) -> Any:
@@ -136,7 +139,7 @@ def _copied(value: Any, where: str) -> Any:
     if isinstance(value, dict):
         for key in value:
             if not isinstance(key, str):
-                raise SchemaError(f"{where}: a key has to be text, not {key!r}")
+                raise SchemaError(f"each key of {where} must be a string, got {key!r:.80}")
         return {
             key: each if type(each) in _PLAIN else _copied(each, f"{where}.{key}")
             for key, each in value.items()
@@ -148,8 +151,8 @@ def _copied(value: Any, where: str) -> Any:
         ]
     if isinstance(value, float):
         if not math.isfinite(value):
-            raise SchemaError(f"{where}: JSON cannot hold {value!r}")
+            raise SchemaError(f"{where} must be a finite number, got {value!r}")
         return value
     if isinstance(value, (str, int)):
         return value
-    raise SchemaError(f"{where}: JSON cannot hold a {type(value).__name__}")
+    raise SchemaError(f"{where} must be a JSON value, got {type(value).__name__}")

@@ -1,11 +1,11 @@
-"""The adapter's collections: what each is for, its schema, its indexes and its consistency level.
+"""The adapter's collections: their purposes, schemas, indexes and consistency levels.
 
-Documents carry ColonyOS's JSON keys where they are asked for by a field; what is only read as a
-whole (the input of a process, a blueprint) is JSON text in one field, so that a program's own keys
-and numbers of any size come back as they were. `sequence` is the order of adding: sequence.py.
+Fields that queries use have ColonyOS's JSON keys. Values that are only read as a whole (a process's
+input, a blueprint) are JSON strings, which preserves arbitrary keys and integers of any size.
+`sequence` is the insertion order; see sequence.py.
 
-A level is the least that the purpose allows: what decides who does what is strong, so that no two
-nodes of a cluster decide differently; what is only looked at later may come later.
+Each collection has the weakest level that its purpose allows. Data that decides who runs what is
+strong, so that all nodes of a cluster decide alike. Data that is only read later may lag.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ STRING, ARRAY, OBJECT = FieldType.STRING, FieldType.ARRAY, FieldType.OBJECT
 
 @dataclass(frozen=True)
 class Index:
-    """One index. where: the filter of a partial one."""
+    """An index. `where` is the filter of a partial index."""
 
     name: str
     fields: tuple[str, ...]
@@ -33,7 +33,7 @@ class Index:
 
 @dataclass(frozen=True)
 class Layout:
-    """How one collection is laid out. purpose: for the docs."""
+    """The definition of a collection. `purpose` appears in the manual."""
 
     purpose: str
     level: Consistency
@@ -50,7 +50,7 @@ class Layout:
 
 
 def _named(name: str, id: str) -> tuple[Index, ...]:
-    """Indexes of what is unique by name in its colony and is looked up by an id, too."""
+    """Return the indexes of records that have an id and a name that is unique in their colony."""
     return (
         Index("name", ("colonyname", name), unique=True),
         Index("id", (id, "sequence")),
@@ -58,19 +58,19 @@ def _named(name: str, id: str) -> tuple[Index, ...]:
     )
 
 
-# What may be assigned: a document leaves their index when it is.
+# Processes that can be assigned. Assignment removes a process from this index.
 CLAIMABLE = {"state": 0, "isassigned": False, "waitforparents": False}
-# What may wait too long; what runs may wait again, and stays in the index, so that a claim has
-# nothing to do there.
+# Processes with a waiting limit. Running ones may wait again and stay in the index, so that a claim
+# need not update it.
 MAY_WAIT_FOR_A_TIME = {"state": {"$lte": 1}, "maxwaittime": {"$gt": 0}}
-# What runs for a time that its specification gives: from starttime, which a claim sets.
+# Running processes whose deadline is starttime, which a claim sets, plus maxexectime.
 RUNS_FOR_A_TIME = {"state": 1, "execdeadlineset": False, "maxexectime": {"$gt": 0}}
-# What runs with a deadline in its document, which few do.
+# Running processes with a stored deadline, which are rare.
 RUNS_TO_A_DEADLINE = {"state": 1, "execdeadline": {"$gt": ZERO_TIME}}
 
 LAYOUTS: dict[str, Layout] = {
     "colonies": Layout(
-        "colonies, and who owns them",
+        "Colonies",
         Consistency.STRONG,
         {"colonyid": STRING, "name": STRING, "sequence": INT},
         (
@@ -80,7 +80,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "users": Layout(
-        "identities of users",
+        "Users",
         Consistency.STRONG,
         {
             "colonyname": STRING,
@@ -93,7 +93,7 @@ LAYOUTS: dict[str, Layout] = {
         _named("name", "userid"),
     ),
     "executors": Layout(
-        "identities of executors and what they can do",
+        "Executors and capabilities",
         Consistency.STRONG,
         {
             "executorid": STRING,
@@ -117,7 +117,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "locations": Layout(
-        "places where executors run",
+        "Executor locations",
         Consistency.STRONG,
         {
             "locationid": STRING,
@@ -131,7 +131,7 @@ LAYOUTS: dict[str, Layout] = {
         _named("name", "locationid"),
     ),
     "functions": Layout(
-        "functions that executors offer, and their statistics",
+        "Functions and statistics",
         Consistency.STRONG,
         {
             "executorname": STRING,
@@ -156,7 +156,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "processes": Layout(
-        "processes: the queue, who has which, what came of it",
+        "Queue, assignments, results",
         Consistency.STRONG,
         {
             "colonyname": STRING,
@@ -212,7 +212,7 @@ LAYOUTS: dict[str, Layout] = {
                 ),
                 where=CLAIMABLE,
             ),
-            # `order` is a time or a number, as place() says: it has no type of its own.
+            # `order` is a time or a number, as sort_key() defines, so the schema omits it.
             Index("listing", ("state", "colonyname", "executortype", "order", "sequence")),
             Index(
                 "listing_initiator",
@@ -238,7 +238,7 @@ LAYOUTS: dict[str, Layout] = {
         optional=("executornames",),
     ),
     "processgraphs": Layout(
-        "workflows",
+        "Workflows",
         Consistency.STRONG,
         {
             "initiatorid": STRING,
@@ -257,7 +257,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "attributes": Layout(
-        "values that belong to a process",
+        "Process attributes",
         Consistency.STRONG,
         {
             "targetid": STRING,
@@ -282,7 +282,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "generators": Layout(
-        "generators of workflows",
+        "Generators",
         Consistency.STRONG,
         {
             "initiatorid": STRING,
@@ -303,7 +303,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "generatorargs": Layout(
-        "queues of the arguments of generators",
+        "Generator arguments",
         Consistency.STRONG,
         {"generatorid": STRING, "colonyname": STRING, "arg": STRING, "sequence": INT},
         (
@@ -312,7 +312,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "crons": Layout(
-        "workflows that start by the clock",
+        "Scheduled workflows",
         Consistency.STRONG,
         {
             "initiatorid": STRING,
@@ -336,7 +336,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "logs": Layout(
-        "lines that processes and executors wrote",
+        "Log lines",
         Consistency.EVENTUAL,
         {
             "processid": STRING,
@@ -354,7 +354,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "files": Layout(
-        "revisions of files: what and where they are",
+        "File metadata",
         Consistency.QUORUM,
         {
             "colonyname": STRING,
@@ -374,7 +374,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "snapshots": Layout(
-        "files of a label at one moment",
+        "File snapshots",
         Consistency.QUORUM,
         {
             "colonyname": STRING,
@@ -391,7 +391,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "blueprints": Layout(
-        "what executors are to keep in being",
+        "Desired states",
         Consistency.STRONG,
         {
             "kind": STRING,
@@ -408,7 +408,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "blueprintdefinitions": Layout(
-        "kinds of blueprints",
+        "Blueprint kinds",
         Consistency.STRONG,
         {
             "namespace": STRING,
@@ -426,7 +426,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "blueprinthistory": Layout(
-        "what blueprints were",
+        "Blueprint versions",
         Consistency.EVENTUAL,
         {
             "blueprintid": STRING,
@@ -441,7 +441,7 @@ LAYOUTS: dict[str, Layout] = {
         ),
     ),
     "security": Layout(
-        "the server's id, and the adapter's counters",
+        "Server id, counters",
         Consistency.STRONG,
         {"value": STRING, "count": INT},
         optional=("value", "count"),

@@ -1,4 +1,4 @@
-"""Documents found by texts alone: ids, names, labels. All texts are checked: SchemaError."""
+"""Queries on string fields: ids, names and labels. Other values raise SchemaError."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ Texts = Mapping[str, str]
 
 
 def by_id(collection: Collection, id: str) -> Document | None:
-    """The document, None when absent or when the text can be no id."""
+    """Return the document, or None if it does not exist or the string is not a valid id."""
     check_text(id, "id")
     return document_by_id(collection, id)
 
 
 def first_where(collection: Collection, wanted: Texts) -> Document | None:
-    """One that has these texts, None when there is none."""
+    """Return a document with these field values, or None."""
     check_texts(**wanted)
     return collection.find_one(wanted)
 
@@ -28,31 +28,31 @@ def first_where(collection: Collection, wanted: Texts) -> Document | None:
 def all_where(
     collection: Collection, wanted: Texts, sort: str | list[str], limit: int | None = None
 ) -> list[Document]:
-    """All that have these texts, or the first ones, in order."""
+    """Return up to `limit` documents with these field values, sorted."""
     check_texts(**wanted)
     return collection.find(wanted, sort=sort, limit=limit).documents
 
 
 def count_where(collection: Collection, wanted: Texts) -> int:
-    """How many have these texts."""
+    """Return the number of documents with these field values."""
     check_texts(**wanted)
     return collection.count(wanted)
 
 
 def count_in_state(collection: Collection, state: int, **wanted: str) -> int:
-    """How many processes or graphs are in a state and have these texts."""
+    """Return the number of processes or graphs with this state and these field values."""
     check_texts(**wanted)
     return collection.count({"state": state, **wanted})
 
 
 def remove_where(collection: Collection, wanted: Texts) -> None:
-    """Remove all that have these texts, as one step."""
+    """Atomically remove the documents with these field values."""
     check_texts(**wanted)
     collection.delete_where(wanted)
 
 
 def update_by_id(collection: Collection, id: str, fields: Mapping[str, Any], what: str) -> None:
-    """Merge fields into the document. Raises NotFoundError, also for what can be no id."""
+    """Merge fields into the document. Raises NotFoundError, even if the id is not valid."""
     check_text(id, "id")
     if not collection.update_where({"_id": id}, fields):
-        raise NotFoundError(f"no {what} has the id {id!r}")
+        raise NotFoundError(f"{what} {id!r} does not exist")

@@ -1,7 +1,7 @@
-"""Sequence: numbers in the order in which they are handed out, none twice, across restarts, too.
+"""Sequence: increasing numbers that are never reused, even after a restart.
 
-The hi/lo scheme: a block is reserved in the database before any of its numbers is used, and
-what is left of it when the process ends is never used. So the numbers cost no write each.
+It uses the hi/lo scheme, so that a number does not cost a write: a block is reserved in the
+database before any of its numbers is used, and the rest of it is discarded when the process exits.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.runtime.threads import released_on_fork
 
 BLOCK = 1_000_000
-READY = 1000  # of a block, which they divide
+READY = 1000  # numbers moved from the block to the deque at once; must divide BLOCK
 FILES = "files"  # counts the revisions of files that were added
 _ID = "sequence"
 
 
 class Sequence:
-    """Numbers of one database. Any thread: a deque gives each of its numbers once."""
+    """The sequence of one database. Thread-safe, because a deque returns each number once."""
 
     def __init__(self, db: VelocityDB, counters: Collection) -> None:
-        self.db = db  # held, so that no other database gets its id() meanwhile
+        self.db = db  # the reference keeps another database from reusing its id()
         self._counters = counters
-        self.ready: deque[int] = deque()  # the next ones, a few of the block, to be taken from it
+        self.ready: deque[int] = deque()  # the next few numbers of the block
         self._lock = released_on_fork(threading.Lock())  # guards the rest of the block
         self._next = self._end = 0
 
@@ -55,7 +55,7 @@ _finding = released_on_fork(threading.Lock())  # guards _sequences
 
 
 def sequence_of(db: VelocityDB, counters: Collection) -> Sequence:
-    """The one sequence of a database: two with a block each would not be in one order."""
+    """Return the database's only sequence. Two, with a block each, would not be ordered."""
     with _finding:
         sequence = _sequences.get(id(db))
         if sequence is None:
@@ -64,7 +64,7 @@ def sequence_of(db: VelocityDB, counters: Collection) -> Sequence:
 
 
 def add_to_counter(counters: Collection, id: str, amount: int) -> int:
-    """Count a counter of the database on, and what it is then."""
+    """Add to a stored counter and return its new value."""
     counted = counters.find_one_and_update({"_id": id}, {"$inc": {"count": amount}}, upsert=True)
     assert counted is not None
     total: int = counted["count"]
@@ -72,7 +72,7 @@ def add_to_counter(counters: Collection, id: str, amount: int) -> int:
 
 
 def counter(counters: Collection, id: str) -> int:
-    """What a counter of the database is."""
+    """Return the value of a stored counter."""
     counted = counters.get(id)
     return 0 if counted is None else counted["count"]
 

@@ -1,9 +1,8 @@
-"""Store: what every group of the adapter's methods stands on.
+"""Store: the base class of the adapter's method groups.
 
-It opens the database, makes the collections and their indexes, numbers what is added, and runs
-steps of several documents as one transaction, again when another writer came between.
-
-Any thread may use it: it has no lock, and nothing in it changes but that close() ends it.
+It opens the database, creates the collections and indexes, and runs steps (operations on several
+documents) as transactions that are retried on a conflict. It is thread-safe without a lock, because
+only close() changes its state.
 """
 
 from __future__ import annotations
@@ -26,12 +25,14 @@ from velocity._core.errors import (
     SchemaError,
     UniqueError,
 )
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import Transaction
 from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
+from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.storage.collections import LAYOUTS, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import sequence_of
@@ -44,7 +45,7 @@ T = TypeVar("T")
 S = TypeVar("S", bound="Store")
 
 _making = released_on_fork(threading.Lock())  # held while collections are created
-ATTEMPTS_MAX = 1000  # of one step: each means that another writer's step was done
+ATTEMPTS_MAX = 1000  # per step; each conflict means that another writer has committed
 
 
 class Data:
@@ -78,14 +79,14 @@ class Data:
 
 
 class Step(Transaction):
-    """A transaction that can find documents without minding what else is written there."""
+    """A transaction whose queries do not conflict with writes to other documents."""
 
     def __enter__(self) -> Step:
         super().__enter__()
         return self
 
     def get(self, collection: str, id: str, default: Any = None) -> Any:
-        """As a transaction's; a string that can be no id is nobody's."""
+        """Like Transaction.get, but return the default for an invalid id."""
         try:
             return super().get(collection, id, default)
         except SchemaError:
@@ -98,9 +99,10 @@ class Step(Transaction):
         sort: str | list[str] | None = None,
         limit: int | None = None,
     ) -> list[Document]:
-        """What matches and was committed, each remembered as if it had been read by its id.
+        """Return the committed matches, and record each as if it had been read by id.
 
-        A document that begins to match before the commit is not noticed: it comes after this step.
+        A document that starts to match before the commit is not detected: it is ordered after this
+        step.
         """
         found = self._db.collection(collection).find(filter, sort=sort, limit=limit).documents
         for document in found:
@@ -112,10 +114,10 @@ class Step(Transaction):
         self._record_read(collection, document)
 
     def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
-        """Delete what matches now, or all there is; the ids.
+        """Delete the current matches, or all documents, and return their ids.
 
-        For filters on fields that never change: that what was found still matches is not checked,
-        so that writers on its documents cannot keep a large step from coming to its end.
+        Use only filters on immutable fields. The commit does not check that the documents still
+        match, so concurrent writers cannot starve a large step.
         """
         handle = self._db.collection(collection)
         found = list(handle) if filter is None else [each.id for each in handle.find(filter)]
@@ -134,7 +136,7 @@ class Store:
         *,
         consistency: Mapping[str, Consistency | str] | None = None,
     ) -> None:
-        """consistency: levels by collection name, for those that shall not have the usual one."""
+        """Open the database if necessary, and create the missing collections and indexes."""
         self._levels = _levels(consistency)
         self._open: Data | None = None
         self._owned = not isinstance(config, VelocityDB)
@@ -162,19 +164,19 @@ class Store:
         self.close()
 
     def close(self) -> None:
-        """End the adapter, and close the database if the adapter opened it. Idempotent."""
+        """Close the adapter, and the database if the adapter opened it. Safe to call again."""
         self._open = None
         if self._owned:
             self._db.close()
 
     def initialize(self) -> None:
-        """Make the collections and indexes that are missing; opening has done so already."""
+        """Create any missing collections and indexes. The constructor already does this."""
         _ = self._data
         self._make_collections()
 
     @property
     def db(self) -> VelocityDB:
-        """The database beneath, for queries and watches of one's own."""
+        """The underlying database, for your own queries and change streams."""
         return self._data.db
 
     @property
@@ -184,7 +186,7 @@ class Store:
             raise DatabaseClosedError("the adapter is closed")
         return data
 
-    @uninterrupted  # else each of its seventy steps would start a thread
+    @uninterrupted  # otherwise each of its seventy calls would start a thread
     def _make_collections(self) -> None:
         with _making:
             for name, layout in LAYOUTS.items():
@@ -205,9 +207,9 @@ class Store:
                 )
 
     def _atomically(self, step: Callable[[Step], T]) -> T:
-        """Run a step as one transaction, again while others change what it has read.
+        """Run a step as a transaction, retrying on a conflict.
 
-        Raises ConflictError when that happened a thousand times in a row.
+        Raises ConflictError after ATTEMPTS_MAX consecutive conflicts.
         """
         for _ in range(ATTEMPTS_MAX - 1):
             try:
@@ -228,12 +230,12 @@ class Store:
 
 
 def now() -> datetime:
-    """The time, to be read once in a step."""
+    """Return the current time. A step should read it once."""
     return decode_time(time_ns())
 
 
 def ago(*, days: int = 0, seconds: int = 0) -> datetime:
-    """The time so long ago; ZERO_TIME when that is before all time."""
+    """Return the time that long ago, or ZERO_TIME if it is out of range."""
     try:
         return now() - timedelta(days=days, seconds=seconds)
     except OverflowError:
@@ -241,19 +243,19 @@ def ago(*, days: int = 0, seconds: int = 0) -> datetime:
 
 
 def checked(value: Any, type_: type[T], what: str) -> T:
-    """An argument that has to be of a type. Raises SchemaError."""
+    """Return the value. Raises SchemaError unless it has the type."""
     if not isinstance(value, type_):
-        raise SchemaError(f"{what}: wants {type_.__name__}, not {type(value).__name__}")
+        wrong(what, type_, value)
     return value
 
 
 def id_or_new(id: Any, what: str) -> str:
-    """The id, or a new one for an empty one. Raises SchemaError when it is no string."""
+    """Return the id, or a new one if it is empty. Raises SchemaError unless it is a string."""
     return checked(id, str, what) or random_id()
 
 
 def insert_once(collection: Collection, id: str, fields: Mapping[str, Any], what: str) -> None:
-    """Insert. Raises DuplicateKeyError, which says what already exists: its id or its name."""
+    """Insert a document. Raises DuplicateKeyError if its id or unique name already exists."""
     try:
         collection.insert(id, fields)
     except (DuplicateKeyError, UniqueError):
@@ -261,37 +263,37 @@ def insert_once(collection: Collection, id: str, fields: Mapping[str, Any], what
 
 
 def checked_int(value: Any, what: str) -> int:
-    """A whole number; True and False are none. Raises SchemaError."""
+    """Return the value. Raises SchemaError unless it is an integer other than a boolean."""
     if isinstance(value, bool):
-        raise SchemaError(f"{what}: wants int, not bool")
+        wrong(what, int, value)
     return checked(value, int, what)
 
 
-def check_whole(what: str, *values: Any) -> None:
-    """Arguments that have to be whole numbers; True and False are none. Raises SchemaError."""
+def check_integers(what: str, *values: Any) -> None:
+    """Raise SchemaError unless all values are integers other than booleans."""
     for value in values:
         if type(value) is not int:
             checked_int(value, what)
 
 
 def check_text(value: Any, what: str) -> None:
-    """An argument that has to be a string of Unicode. Raises SchemaError."""
+    """Raise SchemaError unless the value is a valid Unicode string."""
     if type(value) is str and value.isascii():
         return
     try:
         checked(value, str, what).encode()
     except UnicodeEncodeError:
-        raise SchemaError(f"{what}: {value!r} is not valid Unicode") from None
+        raise SchemaError(f"{what} must be valid Unicode, got {value!r:.80}") from None
 
 
 def check_texts(**arguments: Any) -> None:
-    """The same of several, by their names."""
+    """Apply check_text to each keyword argument."""
     for what, value in arguments.items():
         check_text(value, what)
 
 
 def document_by_id(collection: Collection, id: str) -> Document | None:
-    """The document; None, too, for a string that can be no id."""
+    """Return the document, or None if it does not exist or the string is not a valid id."""
     try:
         document: Document | None = collection.get(id)
     except SchemaError:
@@ -300,7 +302,7 @@ def document_by_id(collection: Collection, id: str) -> Document | None:
 
 
 def delete_by_id(collection: Collection, id: str) -> None:
-    """Delete the document, if there is one; a string that can be no id is nobody's."""
+    """Delete the document if it exists. An invalid id is ignored."""
     try:
         collection.delete(id)
     except SchemaError:
@@ -308,10 +310,10 @@ def delete_by_id(collection: Collection, id: str) -> None:
 
 
 def checked_count(count: Any, what: str = "count") -> int:
-    """A number of results that may be given at most. Raises SchemaError, QueryError below 0."""
+    """Return a result limit. Raises SchemaError for a non-integer, QueryError if negative."""
     number = checked_int(count, what)
     if number < 0:
-        raise QueryError(f"{what}: wants a number from 0, not {number}")
+        raise QueryError(f"{what} must be a non-negative integer, got {number}")
     return number
 
 
@@ -319,12 +321,14 @@ def _levels(given: Mapping[str, Consistency | str] | None) -> dict[str, Consiste
     levels = {}
     for name, level in (given or {}).items():
         if name not in LAYOUTS:
-            names = ", ".join(LAYOUTS)
-            raise ConfigError(f"consistency: {name!r} is no collection; allowed: {names}")
+            hint = did_you_mean(name, LAYOUTS)
+            raise ConfigError(f"consistency: unknown ColonyOS collection {name!r:.80}{hint}")
         try:
             levels[name] = Consistency(level)
         except ValueError:
-            allowed = ", ".join(each.value for each in Consistency)
-            text = f"consistency: {name}: {level!r} is not possible; allowed: {allowed}"
-            raise ConfigError(text) from None
+            allowed = [each.value for each in Consistency]
+            raise ConfigError(
+                f"consistency of {name!r} must be one of {', '.join(allowed)}, "
+                f"got {level!r:.80}{did_you_mean(level, allowed)}"
+            ) from None
     return levels

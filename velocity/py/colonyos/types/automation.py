@@ -1,4 +1,4 @@
-"""What starts workflows by itself: generators by the number of arguments, crons by the clock."""
+"""Generators and crons, which start workflows by argument count or on a schedule."""
 
 from __future__ import annotations
 
@@ -16,10 +16,22 @@ from velocity.py.colonyos.types.cron_expression import next_match
 
 @dataclass
 class Generator(JSONObject):
-    """Starts a workflow when `trigger` arguments are there, or after `timeout` seconds with fewer.
+    """A trigger that submits a workflow when enough arguments are queued.
 
-    workflowspec: JSON text of a WorkflowSpec. firstpack: when the first argument came. lastrun:
-    when it last started one. queuesize, checkerperiod: what a server tells, not stored.
+    Attributes:
+        generatorid: The generator's id.
+        initiatorid: The submitter's id.
+        initiatorname: The submitter's name.
+        colonyname: The colony's name.
+        name: A name that is unique in the colony.
+        workflowspec: A `WorkflowSpec` as a JSON string.
+        trigger: The number of arguments per workflow. Disabled if below 1.
+        timeout: Seconds since the last run, or since `firstpack` before any run, after which fewer
+            arguments are enough. Disabled if below 1.
+        firstpack: The time the first argument was queued.
+        lastrun: The time a workflow was last submitted.
+        queuesize: The number of queued arguments, as reported by a server. Not stored.
+        checkerperiod: The server's polling period. Not stored.
     """
 
     generatorid: str = ""
@@ -36,10 +48,18 @@ class Generator(JSONObject):
     checkerperiod: int = 0
 
     def due(self, count: int, now: datetime | None = None) -> int:
-        """How many workflows to start now that `count` arguments wait.
+        """Return the number of workflows to submit.
 
-        With trigger arguments or more, one for each trigger of them; with fewer, one if the
-        timeout is over. A trigger below 1 is none. Raises SchemaError for a naive time.
+        Args:
+            count: The number of queued arguments.
+            now: A timezone-aware datetime. Defaults to the current time.
+
+        Returns:
+            `count // trigger` if the trigger is reached. Otherwise 1 if an argument is queued and
+            the timeout has passed, else 0.
+
+        Raises:
+            SchemaError: If `now` is naive.
         """
         if self.trigger > 0 and count >= self.trigger:
             return count // self.trigger
@@ -49,13 +69,21 @@ class Generator(JSONObject):
         since = self.firstpack if self.lastrun == ZERO_TIME else self.lastrun
         if since == ZERO_TIME:
             return False
-        whole = now.replace(microsecond=0) - utc(since, "Generator").replace(microsecond=0)
-        return whole.total_seconds() > self.timeout
+        since = utc(since, "Generator.firstpack or lastrun")
+        elapsed = now.replace(microsecond=0) - since.replace(microsecond=0)
+        return elapsed.total_seconds() > self.timeout
 
 
 @dataclass
 class GeneratorArg(JSONObject):
-    """An argument that waits in a generator's queue."""
+    """An argument in a generator's queue.
+
+    Attributes:
+        id: The argument's id.
+        generatorid: The generator's id.
+        colonyname: The colony's name.
+        arg: The value.
+    """
 
     id: str = ""
     generatorid: str = ""
@@ -64,17 +92,35 @@ class GeneratorArg(JSONObject):
 
     @classmethod
     def create(cls, generatorid: str, colonyname: str, arg: str) -> GeneratorArg:
-        """A new argument."""
+        """Return an argument with a new id.
+
+        Args:
+            generatorid: The generator's id.
+            colonyname: The colony's name.
+            arg: The value.
+        """
         return cls(random_id(), generatorid, colonyname, arg)
 
 
 @dataclass
 class Cron(JSONObject):
-    """Starts a workflow by the clock: every `interval` seconds, or when cronexpression says so.
+    """A workflow that is submitted at an interval or on a cron schedule.
 
-    random: at a random moment within the interval. workflowspec: JSON text of a WorkflowSpec.
-    waitforprevprocessgraph: not before the one started last, prevprocessgraphid, is done.
-    checkerperiod: what a server tells, not stored.
+    Attributes:
+        cronid: The cron's id.
+        initiatorid: The submitter's id.
+        initiatorname: The submitter's name.
+        colonyname: The colony's name.
+        name: A name that is unique in the colony.
+        cronexpression: A six-field cron expression, used unless `interval` is positive.
+        interval: Seconds between runs.
+        random: Whether to run at a random time within the interval.
+        nextrun: The time of the next run.
+        lastrun: The time of the last run.
+        workflowspec: A `WorkflowSpec` as a JSON string.
+        prevprocessgraphid: The id of the graph that the last run submitted.
+        waitforprevprocessgraph: Whether to wait until that graph has succeeded or failed.
+        checkerperiod: The server's polling period. Not stored.
     """
 
     cronid: str = ""
@@ -93,12 +139,17 @@ class Cron(JSONObject):
     checkerperiod: int = 0
 
     def next_run(self, now: datetime | None = None) -> datetime:
-        """When to start next, in UTC; ZERO_TIME if not within five years.
+        """Return the time of the next run in UTC, or `ZERO_TIME` if none is within five years.
 
-        An interval above 0 counts from now, and cronexpression is not looked at. Otherwise the
-        expression's next match after now, in now's time zone unless the expression names one.
-        Raises QueryError for a bad expression or an interval beyond the year 9999, SchemaError for
-        a naive time.
+        A positive `interval` counts from `now`. Otherwise the result is the next match of
+        `cronexpression`, in the time zone of `now` unless the expression specifies one.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time.
+
+        Raises:
+            QueryError: If the expression is invalid, or the interval ends after the year 9999.
+            SchemaError: If `now` is naive.
         """
         if self.interval <= 0:
             return next_match(self.cronexpression, now or datetime.now(timezone.utc))
@@ -106,10 +157,16 @@ class Cron(JSONObject):
         try:
             return _moment(now) + timedelta(seconds=seconds)
         except OverflowError as error:
-            raise QueryError(f"interval: {self.interval} seconds is too long") from error
+            raise QueryError(
+                f"interval must end before the year 10000, got {self.interval} seconds"
+            ) from error
 
     def has_expired(self, now: datetime | None = None) -> bool:
-        """Whether nextrun is past."""
+        """Return True if `nextrun` is before `now`.
+
+        Args:
+            now: A timezone-aware datetime. Defaults to the current time.
+        """
         return _moment(now) > self.nextrun
 
 

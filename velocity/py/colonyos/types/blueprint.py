@@ -1,4 +1,4 @@
-"""Blueprints: what executors are to keep in being, what kinds there are, and what has changed."""
+"""Blueprints (desired states that executors reconcile), their definitions and their history."""
 
 from __future__ import annotations
 
@@ -14,9 +14,19 @@ from velocity.py.colonyos.serialization.json_object import JSONObject, omitted
 
 @dataclass
 class BlueprintMetadata(JSONObject):
-    """A blueprint's or definition's name, namespace (colonyname) and history.
+    """The metadata of a blueprint or a blueprint definition.
 
-    generation: grows when the specification changes.
+    Attributes:
+        name: A name that is unique in the namespace.
+        colonyname: The namespace.
+        locationname: The location's name.
+        labels: Key-value labels.
+        annotations: Key-value annotations.
+        generation: A counter that increases when the specification changes.
+        createdAt: The time of creation.
+        updatedAt: The time of the last update.
+        lastReconciliationProcess: The id of the last process that reconciled it.
+        lastReconciliationTime: The time of the last reconciliation.
     """
 
     name: str = ""
@@ -33,7 +43,15 @@ class BlueprintMetadata(JSONObject):
 
 @dataclass
 class Blueprint(JSONObject):
-    """What is to be (spec) and what is (status): both hold anything that JSON can."""
+    """A desired state that executors reconcile, and the observed state.
+
+    Attributes:
+        blueprintid: The blueprint's id.
+        kind: The kind, as named by a `BlueprintDefinition`.
+        metadata: The name, namespace and generation.
+        spec: The desired state, as JSON values.
+        status: The observed state, as JSON values.
+    """
 
     blueprintid: str = ""
     kind: str = ""
@@ -43,26 +61,51 @@ class Blueprint(JSONObject):
 
     @classmethod
     def create(cls, kind: str, name: str, namespace: str) -> Blueprint:
-        """A new blueprint of generation 1, created and updated now."""
+        """Return a blueprint with a new id and generation 1, created and updated now.
+
+        Args:
+            kind: The blueprint kind.
+            name: The blueprint's name.
+            namespace: The colony name in the metadata.
+        """
         now = datetime.now(timezone.utc)
         metadata = BlueprintMetadata(name, namespace, generation=1, createdAt=now, updatedAt=now)
         return cls(random_id(), kind, metadata)
 
     def set_spec(self, key: str, value: Any) -> None:
-        """Set one value of the specification: the next generation, updated now."""
+        """Set a key of `spec`, increment the generation and set `updatedAt` to now.
+
+        Args:
+            key: The key.
+            value: A JSON value.
+        """
         self.spec[key] = value
         self.metadata.generation += 1
         self.metadata.updatedAt = datetime.now(timezone.utc)
 
     def set_status(self, key: str, value: Any) -> None:
-        """Set one value of the status, updated now."""
+        """Set a key of `status`, and set `updatedAt` to now.
+
+        Args:
+            key: The key.
+            value: A JSON value.
+        """
         self.status[key] = value
         self.metadata.updatedAt = datetime.now(timezone.utc)
 
 
 @dataclass
 class SchemaProperty(JSONObject):
-    """What one value of a blueprint's specification has to be like."""
+    """The schema of one value in a blueprint's specification.
+
+    Attributes:
+        type: The JSON type.
+        description: A description for people.
+        enum: The allowed values.
+        default: The default value.
+        properties: The schemas of an object's values, by key.
+        items: The schema of an array's items.
+    """
 
     type: str = omitted("")
     description: str = omitted("")
@@ -74,7 +117,13 @@ class SchemaProperty(JSONObject):
 
 @dataclass
 class ValidationSchema(JSONObject):
-    """What a blueprint's specification has to be like."""
+    """The schema of a blueprint's specification.
+
+    Attributes:
+        type: The JSON type.
+        properties: The schemas of the values, by key.
+        required: The required keys.
+    """
 
     type: str = omitted("")
     properties: dict[str, SchemaProperty] = omitted(dict)
@@ -83,7 +132,15 @@ class ValidationSchema(JSONObject):
 
 @dataclass
 class BlueprintDefinitionNames(JSONObject):
-    """What a kind of blueprints is called."""
+    """The names of a blueprint kind.
+
+    Attributes:
+        kind: The kind.
+        listKind: The kind of a list of such blueprints.
+        singular: The singular name.
+        plural: The plural name.
+        shortNames: Abbreviations.
+    """
 
     kind: str = ""
     listKind: str = ""
@@ -94,7 +151,13 @@ class BlueprintDefinitionNames(JSONObject):
 
 @dataclass
 class HandlerSpec(JSONObject):
-    """Who looks after a kind of blueprints. reconcileInterval: seconds."""
+    """The function that reconciles the blueprints of a kind.
+
+    Attributes:
+        executorType: The type of the executors that run it.
+        functionName: The function's name.
+        reconcileInterval: Seconds between reconciliations.
+    """
 
     executorType: str = ""
     functionName: str = ""
@@ -103,7 +166,16 @@ class HandlerSpec(JSONObject):
 
 @dataclass
 class BlueprintDefinitionSpec(JSONObject):
-    """A kind of blueprints. scope: "Namespaced" or "Cluster"."""
+    """The specification of a blueprint kind.
+
+    Attributes:
+        group: The API group.
+        version: The API version.
+        names: The names of the kind.
+        scope: `"Namespaced"` or `"Cluster"`.
+        schema: The schema of the blueprints' `spec`, or None.
+        handler: The function that reconciles the blueprints.
+    """
 
     group: str = ""
     version: str = ""
@@ -115,7 +187,14 @@ class BlueprintDefinitionSpec(JSONObject):
 
 @dataclass
 class BlueprintDefinition(JSONObject):
-    """A kind of blueprints, with its name and namespace."""
+    """The definition of a blueprint kind.
+
+    Attributes:
+        blueprintdefinitionid: The definition's id.
+        kind: Always `"BlueprintDefinition"`. The defined kind is `spec.names.kind`.
+        metadata: The name and namespace.
+        spec: The specification of the kind.
+    """
 
     blueprintdefinitionid: str = ""
     kind: str = "BlueprintDefinition"
@@ -134,7 +213,18 @@ class BlueprintDefinition(JSONObject):
         executortype: str,
         functionname: str,
     ) -> BlueprintDefinition:
-        """A new definition, created and updated now; the other names follow from kind."""
+        """Return a definition with a new id, created and updated now.
+
+        Args:
+            name: The definition's name.
+            group: The API group.
+            version: The API version.
+            kind: The kind. `listKind` and `singular` are derived from it.
+            plural: The plural name.
+            scope: `"Namespaced"` or `"Cluster"`.
+            executortype: The type of the executors that reconcile the blueprints.
+            functionname: The function that reconciles them.
+        """
         now = datetime.now(timezone.utc)
         names = BlueprintDefinitionNames(kind, f"{kind}List", kind.lower(), plural)
         handler = HandlerSpec(executortype, functionname)
@@ -145,7 +235,21 @@ class BlueprintDefinition(JSONObject):
 
 @dataclass
 class BlueprintHistory(JSONObject):
-    """A blueprint as it was. changetype: what was done to it, such as "create"."""
+    """A past version of a blueprint.
+
+    Attributes:
+        historyid: The entry's id.
+        blueprintid: The blueprint's id.
+        kind: Its kind.
+        namespace: Its namespace.
+        name: Its name.
+        generation: Its generation at the time.
+        spec: Its specification at the time.
+        status: Its status at the time.
+        timestamp: The time of the change.
+        changedby: The author of the change.
+        changetype: The type of change, such as `"create"`.
+    """
 
     historyid: str = ""
     blueprintid: str = ""
@@ -161,7 +265,13 @@ class BlueprintHistory(JSONObject):
 
     @classmethod
     def create(cls, blueprint: Blueprint, changedby: str, changetype: str) -> BlueprintHistory:
-        """What the blueprint is now; it shares nothing with it."""
+        """Return an entry with a new id and a deep copy of the blueprint's current state.
+
+        Args:
+            blueprint: The blueprint.
+            changedby: The author of the change.
+            changetype: The type of change, such as `"create"`.
+        """
         metadata = blueprint.metadata
         return cls(
             random_id(),

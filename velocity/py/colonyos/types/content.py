@@ -1,4 +1,4 @@
-"""What processes leave behind: logs, files by label, snapshots of labels."""
+"""Logs, files, labels and snapshots."""
 
 from __future__ import annotations
 
@@ -11,7 +11,15 @@ from velocity.py.colonyos.serialization.json_object import JSONObject
 
 @dataclass
 class Log(JSONObject):
-    """A line that an executor wrote. timestamp: by convention nanoseconds since 1970, UTC."""
+    """A log line written by an executor.
+
+    Attributes:
+        processid: The process's id, or `""`.
+        colonyname: The colony's name.
+        executorname: The executor's name.
+        message: The text.
+        timestamp: The writer's time, by convention Unix time in nanoseconds.
+    """
 
     processid: str = ""
     colonyname: str = ""
@@ -22,7 +30,20 @@ class Log(JSONObject):
 
 @dataclass
 class S3Object(JSONObject):
-    """Where in an object store a file lies, and how to get it."""
+    """The location of a file in an S3 object store, and the credentials to read it.
+
+    Attributes:
+        server: The host.
+        port: The port.
+        tls: Whether to connect with TLS.
+        accesskey: The access key.
+        secretkey: The secret key.
+        region: The region.
+        encryptionkey: The key that encrypts the content.
+        encryptionalg: The encryption algorithm.
+        object: The object's name.
+        bucket: The bucket's name.
+    """
 
     server: str = ""
     port: int = 0
@@ -38,7 +59,12 @@ class S3Object(JSONObject):
 
 @dataclass
 class Reference(JSONObject):
-    """Where a file's bytes are. protocol: "s3"."""
+    """The location of a file's content.
+
+    Attributes:
+        protocol: Always `"s3"` when read from the database.
+        s3object: The object that holds the content.
+    """
 
     protocol: str = ""
     s3object: S3Object = field(default_factory=S3Object)
@@ -46,8 +72,22 @@ class Reference(JSONObject):
 
 @dataclass
 class File(JSONObject):
-    """One revision of a file: of those with its colony, label and name, the newest has the
-    highest sequencenr. size: bytes. The bytes themselves are where ref says."""
+    """The metadata of one revision of a file.
+
+    Files with the same colony, label and name are revisions of one file.
+
+    Attributes:
+        fileid: The revision's id.
+        colonyname: The colony's name.
+        label: A path such as `/a/b`.
+        name: The file's name.
+        size: The size in bytes.
+        sequencenr: A number set by the database. The newest revision has the highest.
+        checksum: The checksum of the content.
+        checksumalg: The checksum algorithm.
+        ref: The location of the content.
+        added: The time the revision was added, set by the database.
+    """
 
     fileid: str = ""
     colonyname: str = ""
@@ -63,7 +103,14 @@ class File(JSONObject):
 
 @dataclass
 class FileData(JSONObject):
-    """What one needs to know to fetch a file. size: bytes."""
+    """The information needed to download a file.
+
+    Attributes:
+        name: The file's name.
+        checksum: The checksum of the content.
+        size: The size in bytes.
+        s3filename: The name of the S3 object.
+    """
 
     name: str = ""
     checksum: str = ""
@@ -73,7 +120,12 @@ class FileData(JSONObject):
 
 @dataclass
 class Label(JSONObject):
-    """A label, a path such as /a/b, and how many revisions of files it has."""
+    """A label that groups files.
+
+    Attributes:
+        name: A path such as `/a/b`.
+        files: The number of revisions with this label.
+    """
 
     name: str = ""
     files: int = 0
@@ -81,7 +133,16 @@ class Label(JSONObject):
 
 @dataclass
 class Snapshot(JSONObject):
-    """The newest revisions of a label's files at one moment."""
+    """The newest revisions of the files at or below a label at one point in time.
+
+    Attributes:
+        snapshotid: The snapshot's id.
+        colonyname: The colony's name.
+        label: The label.
+        name: A name that is unique in the colony.
+        fileids: The ids of the revisions.
+        added: The time the snapshot was taken.
+    """
 
     snapshotid: str = ""
     colonyname: str = ""

@@ -1,9 +1,8 @@
-"""Cron expressions: finds the next moment that six fields describe, as robfig/cron does.
+"""Finds the next match of a six-field cron expression, as robfig/cron does.
 
-Fields tell of the clock on the wall in the expression's zone, and a moment matches if that clock
-shows what they allow. So what the clock skips in spring does not happen, and what it shows twice
-in autumn happens twice. (robfig/cron also misses or shifts matches where a clock skips midnight or
-half an hour; here these are no exceptions.)
+The fields match the wall clock of the expression's time zone. A time that daylight saving skips
+never matches, and a repeated time matches twice. robfig/cron also misses or shifts matches where a
+clock skips midnight or half an hour; this module does not.
 """
 
 from __future__ import annotations
@@ -18,10 +17,11 @@ from functools import lru_cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from velocity._core.errors import QueryError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.serialization.json_time import utc
 
-YEARS_MAX = 5  # from the year of the start, to its end
+YEARS_MAX = 5  # the search stops at the end of the start year plus this many
 EVERY_MAX = Fraction(2**63 - 1, 10**9)  # seconds in the longest of Go's durations
 
 _SECOND, _HOUR, _DAY = timedelta(seconds=1), timedelta(hours=1), timedelta(days=1)
@@ -62,27 +62,27 @@ _UNITS = {
 
 
 def next_match(expression: str, now: datetime) -> datetime:
-    """The first moment after now, on a whole second, that matches; in UTC.
+    """Return the first matching second after `now`, in UTC.
 
-    now's time zone is the expression's unless that begins with TZ=Zone or CRON_TZ=Zone. ZERO_TIME
-    if there is none to the end of the fifth year from now's. Raises QueryError for an invalid
-    expression, SchemaError for a naive time.
+    The expression uses the time zone of `now` unless it starts with TZ=Zone or CRON_TZ=Zone.
+    Returns ZERO_TIME if nothing matches by the end of the fifth year after the current one. Raises
+    QueryError for an invalid expression, and SchemaError for a naive datetime.
     """
     if not isinstance(expression, str):
-        raise QueryError(f"cron expression: wants text, not {type(expression).__name__}")
+        raise QueryError(f"cron expression must be a string, got {type(expression).__name__}")
     parsed = _parse(expression)
     start = utc(now, "now").replace(microsecond=0)
     try:
         if isinstance(parsed, Every):
             return start + parsed.seconds
         return parsed.after(start, now.tzinfo or timezone.utc)
-    except OverflowError:  # past the last year that a datetime can tell
+    except OverflowError:  # beyond the last year of datetime
         return ZERO_TIME
 
 
 @dataclass(frozen=True)
 class Every:
-    """@every: a moment so much later, in whole seconds, at least one."""
+    """An @every expression: a fixed delay of at least one second, without a fraction."""
 
     seconds: timedelta
 
@@ -101,7 +101,7 @@ class Expression:
     zone: tzinfo | None
 
     def after(self, moment: datetime, zone: tzinfo) -> datetime:
-        """The first match after a moment (UTC, a whole second), or ZERO_TIME."""
+        """Return the first match after `moment` (UTC, without microseconds), or ZERO_TIME."""
         zone = self.zone or zone
         start = moment + _SECOND
         today = start.astimezone(zone).date()
@@ -113,7 +113,7 @@ class Expression:
         return ZERO_TIME
 
     def _days(self, day: date, last_year: int) -> Iterator[date]:
-        """The days from one on that match."""
+        """Yield the matching days, starting at `day`."""
         while day.year <= last_year:
             if day.month not in self.months:
                 day = (day.replace(day=28) + timedelta(days=4)).replace(day=1)
@@ -124,7 +124,7 @@ class Expression:
             day += _DAY
 
     def _within(self, first: datetime, last: datetime, zone: tzinfo) -> datetime | None:
-        """The first match of the time from first to last, while the clock runs evenly."""
+        """Return the first match from `first` to `last`, which have the same UTC offset."""
         if first > last:
             return None
         wall = _wall(first, zone)
@@ -135,7 +135,7 @@ class Expression:
         return first + wait if first + wait <= last else None
 
     def _clock(self, at: time) -> time | None:
-        """The first time of the day from one on that matches."""
+        """Return the first matching time of day at or after `at`."""
         hours, minutes, seconds = self.hours, self.minutes, self.seconds
         hour, minute = at.hour, at.minute
         if hour in hours:
@@ -157,20 +157,23 @@ def _parse(expression: str) -> Expression | Every:
     if text.startswith(("TZ=", "CRON_TZ=")):
         parts = _ZONE.fullmatch(text)
         if parts is None:
-            raise QueryError(f"cron expression: {expression!r}: nothing follows the time zone")
+            raise QueryError(
+                f"cron expression must have a schedule after the time zone, got {expression!r:.80}"
+            )
         zone, text = _zone(parts[1]), parts[2]
     if text.startswith("@every "):
         return Every(timedelta(seconds=_every(text.removeprefix("@every "))))
     if text.startswith("@"):
         if text not in _DESCRIPTORS:
-            known = ", ".join(_DESCRIPTORS)
-            raise QueryError(f"cron expression: no {text!r}; there are {known}, @every 1h30m")
+            known = [*_DESCRIPTORS, "@every 1h30m"]
+            hint = did_you_mean(text, known) or f". Use one of {', '.join(known)}"
+            raise QueryError(f"cron expression: unknown descriptor {text!r:.80}{hint}")
         text = _DESCRIPTORS[text]
     texts = text.split()
     if len(texts) != len(_FIELDS):
         names = ", ".join(field[0] for field in _FIELDS)
         raise QueryError(
-            f"cron expression: {expression!r} has {len(texts)} fields; wanted are six: {names}"
+            f"cron expression must have 6 fields ({names}), got {len(texts)} in {expression!r:.80}"
         )
     read = [_field(text, *field) for text, field in zip(texts, _FIELDS)]
     second, minute, hour, day, month, weekday = (tuple(sorted(values)) for values, _ in read)
@@ -188,7 +191,7 @@ def _field(
         try:
             first, last, step, every = _range(part, lowest, highest, names)
         except ValueError as error:
-            raise QueryError(f"cron expression: {what} {text!r}: {error}") from None
+            raise QueryError(f"cron expression: {error} in the {what} field {text!r:.80}") from None
         values.update(range(first, last + 1, step))
         star = star or (every and step == 1)
     return values, star
@@ -197,20 +200,20 @@ def _field(
 def _range(
     part: str, lowest: int, highest: int, names: dict[str, int]
 ) -> tuple[int, int, int, bool]:
-    """First, last, step, and whether it is a star, of `*`, `n`, `n-m` with or without /step."""
+    """Parse `*`, `n` or `n-m` with an optional /step into (first, last, step, is a star)."""
     span, slash, step_text = part.partition("/")
     step = _number(step_text, {}) if slash else 1
     if step == 0:
-        raise ValueError("a step has to be above 0")
+        raise ValueError("a step must be positive, got 0")
     if span in ("*", "?"):
         return lowest, highest, step, True
     first_text, hyphen, last_text = span.partition("-")
     first = _number(first_text, names)
     last = _number(last_text, names) if hyphen else highest if slash else first
-    if first < lowest or last > highest:
-        raise ValueError(f"allowed are {lowest} to {highest}")
+    if not lowest <= first <= highest or last > highest:
+        raise ValueError(f"values must be from {lowest} to {highest}, got {span}")
     if first > last:
-        raise ValueError(f"{first} is beyond {last}")
+        raise ValueError(f"a range must be ascending, got {first} to {last}")
     return first, last, step, False
 
 
@@ -219,8 +222,8 @@ def _number(text: str, names: dict[str, int]) -> int:
     if named is not None:
         return named
     if not (text.isascii() and text.isdigit()) or len(text) > 18:
-        also = f" and none of {', '.join(names)}" if names else ""
-        raise ValueError(f"{text!r} is no number{also}")
+        also = f" or one of {', '.join(names)}" if names else ""
+        raise ValueError(f"expected a number{also}, got {text!r:.80}")
     return int(text)
 
 
@@ -230,23 +233,27 @@ def _zone(name: str) -> tzinfo:
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:
-        raise QueryError(f"cron expression: no time zone {name!r}") from error
+        raise QueryError(f"cron expression: unknown time zone {name!r:.80}") from error
 
 
 def _every(text: str) -> int:
-    """Whole seconds of a duration as Go writes them, at least one."""
+    """Convert a Go duration to seconds, rounded down but at least 1."""
     duration = _DURATION.fullmatch(text)
     if duration is None:
-        raise QueryError(f"cron expression: @every {text!r} is no duration; write it as 1h30m")
+        raise QueryError(
+            f"cron expression: @every requires a duration such as 1h30m, got {text!r:.80}"
+        )
     parts = _PART.findall(duration[2])
     seconds = sum((Fraction(number) * _UNITS[unit] for number, unit in parts), Fraction(0))
     if seconds > EVERY_MAX:
-        raise QueryError(f"cron expression: @every {text!r} is too long")
+        raise QueryError(
+            f"cron expression: @every must be at most about 292 years, got {text!r:.80}"
+        )
     return 1 if duration[1] == "-" else max(1, int(seconds))
 
 
 def _spans(day: date, zone: tzinfo) -> Iterator[tuple[datetime, datetime]]:
-    """The parts of a day (first and last second, UTC) in which the clock runs evenly."""
+    """Yield the first and last second (UTC) of each part of a day with a constant UTC offset."""
     midnight = datetime.combine(day, time(), zone)
     next_midnight = midnight + _DAY
     first = min(midnight.replace(fold=fold).astimezone(timezone.utc) for fold in (0, 1))
@@ -256,7 +263,7 @@ def _spans(day: date, zone: tzinfo) -> Iterator[tuple[datetime, datetime]]:
         return
     while first < end:
         last = _last_of(first, end, zone)
-        # Of these parts, what is this day's by the clock: a fold may begin the day before.
+        # Clip the part to this day's wall clock, because a fold may begin the day before.
         early, late = _wall(first, zone), _wall(last, zone)
         start = first + max(datetime.combine(day, time()) - early, timedelta())
         stop = last - max(late - datetime.combine(day, time(23, 59, 59)), timedelta())
@@ -266,7 +273,7 @@ def _spans(day: date, zone: tzinfo) -> Iterator[tuple[datetime, datetime]]:
 
 
 def _last_of(first: datetime, end: datetime, zone: tzinfo) -> datetime:
-    """The last second before end up to which the offset is that of the first one."""
+    """Return the last second before `end` up to which the offset of `first` applies."""
     offset = _offset(first, zone)
     even, other = first, first
     while _offset(other, zone) == offset:

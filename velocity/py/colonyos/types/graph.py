@@ -1,4 +1,4 @@
-"""Process graphs: the processes of a workflow, who waits for whom, and how to draw them."""
+"""Process graphs: the processes of a workflow, their dependencies and their layout."""
 
 from __future__ import annotations
 
@@ -13,14 +13,23 @@ from velocity.py.colonyos.types.graph_walk import GraphWalk
 
 @dataclass
 class GraphData(JSONObject):
-    """What a node says."""
+    """The content of a node in a graph drawing.
+
+    Attributes:
+        label: The process's `nodename`.
+    """
 
     label: str = ""
 
 
 @dataclass
 class GraphPosition(JSONObject):
-    """Where a node is drawn: pixels."""
+    """The position of a node in a graph drawing.
+
+    Attributes:
+        x: Pixels from the left.
+        y: Pixels from the top.
+    """
 
     x: int = 0
     y: int = 0
@@ -28,7 +37,12 @@ class GraphPosition(JSONObject):
 
 @dataclass
 class GraphStyle(JSONObject):
-    """How a node is drawn: colours as CSS has them."""
+    """The style of a node in a graph drawing.
+
+    Attributes:
+        color: The CSS colour of the text.
+        background: The CSS colour of the background.
+    """
 
     color: str = ""
     background: str = ""
@@ -36,7 +50,15 @@ class GraphStyle(JSONObject):
 
 @dataclass
 class GraphNode(JSONObject):
-    """A process in a drawing."""
+    """A process in a graph drawing.
+
+    Attributes:
+        id: The process's id.
+        data: The label.
+        position: The position.
+        type: `"input"` for a root, `"output"` for any other leaf, else `""`.
+        style: The colours.
+    """
 
     id: str = ""
     data: GraphData = field(default_factory=GraphData)
@@ -47,7 +69,14 @@ class GraphNode(JSONObject):
 
 @dataclass
 class Edge(JSONObject):
-    """A line from a parent (source) to its child (target) in a drawing."""
+    """An edge from a parent to its child in a graph drawing.
+
+    Attributes:
+        id: The edge's id.
+        source: The parent's id.
+        target: The child's id.
+        animated: Whether the parent is running.
+    """
 
     id: str = ""
     source: str = ""
@@ -57,7 +86,26 @@ class Edge(JSONObject):
 
 @dataclass
 class ProcessGraph(GraphWalk, JSONObject):
-    """The processes of a workflow. The graph knows its roots, each process its children."""
+    """A submitted workflow. The graph stores its roots, and each process stores its children.
+
+    Call `set_storage` before any method that reads processes. These methods traverse the graph
+    depth first from the roots, visit each process once, and raise `NotFoundError` if one is
+    missing.
+
+    Attributes:
+        processgraphid: The graph's id.
+        initiatorid: The submitter's id.
+        initiatorname: The submitter's name.
+        colonyname: The colony's name.
+        rootprocessids: The ids of the processes without parents.
+        state: `WAITING`, `RUNNING`, `SUCCESS`, `FAILED` or `CANCELLED`.
+        submissiontime: The time of submission.
+        starttime: The time the graph started running.
+        endtime: The time the graph finished.
+        processids: The ids of all processes. Not stored.
+        nodes: The nodes from `draw_process_graph`. Not stored.
+        edges: The edges from `draw_process_graph`. Not stored.
+    """
 
     processgraphid: str = ""
     initiatorid: str = ""
@@ -74,9 +122,17 @@ class ProcessGraph(GraphWalk, JSONObject):
 
     @classmethod
     def create(cls, colonyname: str) -> ProcessGraph:
-        """A new graph without processes, WAITING."""
+        """Return an empty `WAITING` graph with a new id.
+
+        Args:
+            colonyname: The colony's name.
+        """
         return cls(random_id(), colonyname=colonyname, state=WAITING)
 
     def add_root(self, processid: str) -> None:
-        """Add a process that waits for no other."""
+        """Add the id of a process without parents.
+
+        Args:
+            processid: The process's id.
+        """
         self.rootprocessids.append(processid)

@@ -1,6 +1,6 @@
-"""GraphWalk: what a process graph does with its processes, which a storage has.
+"""GraphWalk: the methods of ProcessGraph that read its processes from a storage.
 
-The walk is depth first from the roots, in their order and that of the children, each process once.
+Traversal is depth first, in the order of the roots and children, and visits each process once.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class GraphStorage(Protocol):
-    """Where the processes of a graph are: the adapter, or anything with these four."""
+    """The storage of a graph's processes: the adapter, or any object with these methods."""
 
     def get_process_by_id(self, process_id: str, /) -> Process | None: ...
     def set_process_state(self, process_id: str, state: int, /) -> None: ...
@@ -26,9 +26,9 @@ class GraphStorage(Protocol):
 
 
 class GraphWalk:
-    """The methods of ProcessGraph that look at its processes; set_storage comes first.
+    """The methods of ProcessGraph that read its processes. They require set_storage().
 
-    They raise NotFoundError when a process of the graph is missing.
+    They raise NotFoundError if a process of the graph is missing.
     """
 
     processgraphid: str
@@ -38,70 +38,92 @@ class GraphWalk:
     _storage: GraphStorage | None = None
 
     def __getstate__(self) -> dict[str, Any]:
-        # Copies and pickles are of what the graph says: a storage is one, and open.
+        # Copies and pickles omit the storage, because an open database cannot be copied.
         return {name: value for name, value in self.__dict__.items() if name != "_storage"}
 
     def set_storage(self, storage: GraphStorage) -> None:
-        """Say where the processes are. Copies of the graph have to be told again."""
+        """Set the storage of the processes, usually the adapter. Copies do not inherit it.
+
+        Args:
+            storage: The adapter, or an object with its `get_process_by_id`, `set_process_state`,
+                `set_wait_for_parents` and `set_process_graph_state` methods.
+        """
         self._storage = storage
 
     def iterate(self, visit: Callable[[Process], object]) -> None:
-        """Call visit with each process, in the order of the walk."""
+        """Call `visit` with each process, in traversal order.
+
+        Args:
+            visit: A function that takes a `Process`.
+        """
         for process in self._walk():
             visit(process)
 
     def processes(self) -> int:
-        """The number of processes."""
+        """Return the number of processes."""
         return sum(1 for _ in self._walk())
 
     def wait_processes(self) -> int:
-        """The number of WAITING processes."""
+        """Return the number of `WAITING` processes."""
         return self._in_state(WAITING)
 
     def running_processes(self) -> int:
-        """The number of RUNNING processes."""
+        """Return the number of `RUNNING` processes."""
         return self._in_state(RUNNING)
 
     def successful_processes(self) -> int:
-        """The number of SUCCESS processes."""
+        """Return the number of `SUCCESS` processes."""
         return self._in_state(SUCCESS)
 
     def failed_processes(self) -> int:
-        """The number of FAILED processes."""
+        """Return the number of `FAILED` processes."""
         return self._in_state(FAILED)
 
     def cancelled_processes(self) -> int:
-        """The number of CANCELLED processes."""
+        """Return the number of `CANCELLED` processes."""
         return self._in_state(CANCELLED)
 
     def wait_for_parents(self) -> int:
-        """The number of processes that wait for their parents."""
+        """Return the number of processes that are waiting for their parents."""
         return sum(1 for process in self._walk() if process.waitforparents)
 
     def leaves(self) -> list[str]:
-        """The ids of the processes that have no children, in the order of the walk."""
+        """Return the ids of the processes without children, in traversal order."""
         return [process.processid for process in self._walk() if not process.children]
 
     def update_process_ids(self) -> None:
-        """Set processids, in the order of the walk."""
+        """Set `processids` to the ids of all processes, in traversal order."""
         self.processids = [process.processid for process in self._walk()]
 
     def get_root(self, process_id: str) -> Process:
-        """The root that first parents lead to. Raises ProcessStateError on a loop."""
+        """Return the root that is reached from a process by following first parents.
+
+        Args:
+            process_id: The process's id.
+
+        Raises:
+            ProcessStateError: If the parents form a cycle.
+        """
         return self._line(process_id)[-1]
 
     def depth(self, process_id: str) -> int:
-        """The number of first parents up to the root, of which a root has none. Raises
-        ProcessStateError on a loop."""
+        """Return the number of first parents between a process and its root. A root has depth 0.
+
+        Args:
+            process_id: The process's id.
+
+        Raises:
+            ProcessStateError: If the parents form a cycle.
+        """
         return len(self._line(process_id)) - 1
 
     def resolve(self) -> None:
-        """Bring the graph up to date with its processes, each of which is read once.
+        """Release the processes whose parents have all succeeded, and update the graph's state.
 
-        A process whose parents are all SUCCESS waits for them no longer. A FAILED parent fails the
-        whole graph: every process that is not FAILED becomes so, its state alone. Otherwise the
-        graph is FAILED or CANCELLED if a process is, SUCCESS if all are, RUNNING if one is RUNNING
-        or SUCCESS, else WAITING. The state is stored, and set on this object.
+        If a parent has failed, the graph and all of its processes become `FAILED`; only their
+        states change. Otherwise the first rule that applies sets the graph's state: `FAILED` if any
+        process is, `CANCELLED` if any is, `SUCCESS` if all are, `RUNNING` if any is `RUNNING` or
+        `SUCCESS`, else `WAITING`. The state is stored and set on this object.
         """
         storage = self._has_storage()
         members = list(self._walk())
@@ -133,7 +155,7 @@ class GraphWalk:
             ahead += process.children[::-1]
 
     def _line(self, process_id: str) -> list[Process]:
-        """The process, its first parent, and so on."""
+        """Return the process, its first parent, and so on up to a root."""
         line = [self._read(process_id)]
         seen = {process_id}
         while line[-1].parents:
@@ -148,7 +170,7 @@ class GraphWalk:
         return sum(1 for process in self._walk() if process.state == state)
 
     def _state(self, known: dict[str, int], id: str) -> int:
-        """A process's state; that of one which no root leads to is read."""
+        """Return a process's state, reading it if no root leads to the process."""
         if id not in known:
             known[id] = self._read(id).state
         return known[id]
@@ -161,12 +183,12 @@ class GraphWalk:
 
     def _has_storage(self) -> GraphStorage:
         if self._storage is None:
-            raise VelocityError("the graph does not know its storage: set_storage comes first")
+            raise VelocityError("the process graph has no storage. Call set_storage() first")
         return self._storage
 
 
 def _together(states: set[int]) -> int:
-    """The state of a graph whose processes are in these."""
+    """Return the state of a graph whose processes have these states."""
     for state in (FAILED, CANCELLED):
         if state in states:
             return state

@@ -1,4 +1,4 @@
-"""Who there is: colonies, users, executors with what they can do, functions, locations."""
+"""Colonies, users, executors and their capabilities, functions and locations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,12 @@ from velocity.py.colonyos.serialization.json_object import JSONObject, nullable,
 
 @dataclass
 class Colony(JSONObject):
-    """A colony: those who work together."""
+    """A group of users and executors that share a process queue.
+
+    Attributes:
+        colonyid: The colony's id.
+        name: The colony's unique name.
+    """
 
     colonyid: str = ""
     name: str = ""
@@ -19,7 +24,15 @@ class Colony(JSONObject):
 
 @dataclass
 class User(JSONObject):
-    """A person in a colony."""
+    """A user of a colony.
+
+    Attributes:
+        colonyname: The colony's name.
+        userid: The user's id.
+        name: A name that is unique in the colony.
+        email: The email address.
+        phone: The phone number.
+    """
 
     colonyname: str = ""
     userid: str = ""
@@ -30,7 +43,14 @@ class User(JSONObject):
 
 @dataclass
 class GPU(JSONObject):
-    """Graphics processors: of a machine, or wanted by a process. mem: as "16Gi"."""
+    """The GPUs that a machine has or a process requires.
+
+    Attributes:
+        name: The model.
+        mem: The memory, such as `"16Gi"`.
+        count: The number of GPUs.
+        nodecount: The number of GPUs per node.
+    """
 
     name: str = ""
     mem: str = ""
@@ -40,7 +60,20 @@ class GPU(JSONObject):
 
 @dataclass
 class Hardware(JSONObject):
-    """A kind of machine that an executor has. cpu: as "4000m"; mem, storage: as "16Gi"."""
+    """A type of machine that an executor has.
+
+    Attributes:
+        model: The model.
+        nodes: The number of nodes.
+        cpu: The CPU, such as `"4000m"`.
+        cores: The number of cores.
+        mem: The memory, such as `"16Gi"`.
+        storage: The storage, such as `"100Gi"`.
+        gpu: The GPUs.
+        platform: The operating system.
+        architecture: The CPU architecture.
+        network: The network addresses.
+    """
 
     model: str = ""
     nodes: int = 0
@@ -56,7 +89,13 @@ class Hardware(JSONObject):
 
 @dataclass
 class Software(JSONObject):
-    """A program that an executor has."""
+    """A program that an executor has.
+
+    Attributes:
+        name: The program's name.
+        type: Its type.
+        version: Its version.
+    """
 
     name: str = ""
     type: str = ""
@@ -65,7 +104,12 @@ class Software(JSONObject):
 
 @dataclass
 class Capabilities(JSONObject):
-    """What an executor has."""
+    """The hardware and software of an executor.
+
+    Attributes:
+        hardware: The machines.
+        software: The programs.
+    """
 
     hardware: list[Hardware] = field(default_factory=list)
     software: list[Software] = field(default_factory=list)
@@ -73,7 +117,16 @@ class Capabilities(JSONObject):
 
 @dataclass
 class Project(JSONObject):
-    """A project's share of an executor. cpu and gpu: seconds; storage: bytes."""
+    """A project's allocation on an executor.
+
+    Attributes:
+        allocatedcpu: Allocated CPU seconds.
+        usedcpu: Used CPU seconds.
+        allocatedgpu: Allocated GPU seconds.
+        usedgpu: Used GPU seconds.
+        allocatedstorage: Allocated bytes.
+        usedstorage: Used bytes.
+    """
 
     allocatedcpu: int = 0
     usedcpu: int = 0
@@ -85,14 +138,34 @@ class Project(JSONObject):
 
 @dataclass
 class Allocations(JSONObject):
-    """Shares of an executor, by the project's name."""
+    """The allocations of an executor.
+
+    Attributes:
+        projects: The allocations by project name.
+    """
 
     projects: dict[str, Project] = nullable()
 
 
 @dataclass
 class Executor(JSONObject):
-    """What runs processes. state: PENDING, APPROVED, REJECTED or UNREGISTERED."""
+    """A worker that runs processes.
+
+    Attributes:
+        executorid: The executor's id.
+        executortype: The type, which a process's conditions must match.
+        executorname: A name that is unique in the colony.
+        colonyname: The colony's name.
+        state: `PENDING`, `APPROVED`, `REJECTED` or `UNREGISTERED`.
+        requirefuncreg: Whether its functions must be registered. The adapter only stores it.
+        commissiontime: The time of registration.
+        lastheardfromtime: The time of the last heartbeat.
+        locationname: The location's name.
+        capabilities: Its hardware and software.
+        allocations: Its allocations to projects.
+        blueprintid: The id of the blueprint that it belongs to.
+        blueprintgen: The generation of that blueprint.
+    """
 
     executorid: str = ""
     executortype: str = ""
@@ -111,7 +184,15 @@ class Executor(JSONObject):
 
 @dataclass
 class FunctionArg(JSONObject):
-    """An argument of a function. enum: the values allowed, all if empty."""
+    """The description of a function's argument.
+
+    Attributes:
+        name: The argument's name.
+        type: Its type.
+        description: A description for people.
+        required: Whether it is required.
+        enum: The allowed values. If empty, any value is allowed.
+    """
 
     name: str = ""
     type: str = ""
@@ -122,7 +203,25 @@ class FunctionArg(JSONObject):
 
 @dataclass
 class Function(JSONObject):
-    """A function that an executor offers, how often it ran, and how long (seconds)."""
+    """A function that an executor offers, with call statistics in seconds.
+
+    Attributes:
+        functionid: The function's id.
+        executorname: The executor's name.
+        executortype: The executor's type.
+        colonyname: The colony's name.
+        funcname: The function's name.
+        description: A description for people.
+        args: The arguments.
+        counter: The number of calls.
+        minwaittime: The shortest waiting time.
+        maxwaittime: The longest waiting time.
+        minexectime: The shortest execution time.
+        maxexectime: The longest execution time.
+        avgwaittime: The mean waiting time.
+        avgexectime: The mean execution time.
+        locationname: The location's name.
+    """
 
     functionid: str = ""
     executorname: str = ""
@@ -143,7 +242,16 @@ class Function(JSONObject):
 
 @dataclass
 class Location(JSONObject):
-    """A place where executors run. long, lat: degrees."""
+    """A place where executors run.
+
+    Attributes:
+        locationid: The location's id.
+        name: A name that is unique in the colony.
+        colonyname: The colony's name.
+        description: A description for people.
+        long: The longitude in degrees.
+        lat: The latitude in degrees.
+    """
 
     locationid: str = ""
     name: str = ""

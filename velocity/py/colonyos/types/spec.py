@@ -1,4 +1,4 @@
-"""What is asked for: function specifications with their conditions, and workflows of them."""
+"""Function specifications, their conditions, and workflow specifications."""
 
 from __future__ import annotations
 
@@ -12,10 +12,22 @@ from velocity.py.colonyos.types.identity import GPU
 
 @dataclass
 class Conditions(JSONObject):
-    """Which executors may have the process.
+    """The requirements that an executor must meet to run a process.
 
-    cpu: millicores as "500m"; mem, storage: as "10Gi" or "10GB"; walltime: seconds.
-    executornames: [] and ["*"] are any executor. dependencies: nodenames of the parents.
+    Attributes:
+        colonyname: The colony's name.
+        executornames: The executors that may run it. `[]` and `["*"]` allow any.
+        executortype: The required executor type.
+        locationname: The required location, ignoring case. `""` allows any.
+        dependencies: The `nodename` of each parent in a workflow.
+        nodes: The number of nodes.
+        cpu: Millicores, such as `"500m"`.
+        processes: The number of processes.
+        processespernode: The number of processes per node.
+        mem: The memory, such as `"10Gi"` or `"10GB"`.
+        storage: The storage, in the same format.
+        gpu: The GPUs. Stored, but not used for matching.
+        walltime: The wall time in seconds. Stored, but not used for matching.
     """
 
     colonyname: str = ""
@@ -35,21 +47,34 @@ class Conditions(JSONObject):
 
 @dataclass
 class OnStart(JSONObject):
-    """What wins when a process starts and both sides have changed a file."""
+    """How to resolve file conflicts when a process starts.
+
+    Attributes:
+        keeplocal: Whether the local version wins.
+    """
 
     keeplocal: bool = False
 
 
 @dataclass
 class OnClose(JSONObject):
-    """What wins when a process closes and both sides have changed a file."""
+    """How to resolve file conflicts when a process finishes.
+
+    Attributes:
+        keeplocal: Whether the local version wins.
+    """
 
     keeplocal: bool = False
 
 
 @dataclass
 class ConflictResolution(JSONObject):
-    """What wins when both sides have changed a file."""
+    """How to resolve conflicts between local and remote versions of a file.
+
+    Attributes:
+        onstart: The rule when the process starts.
+        onclose: The rule when it finishes.
+    """
 
     onstart: OnStart = field(default_factory=OnStart)
     onclose: OnClose = field(default_factory=OnClose)
@@ -57,7 +82,15 @@ class ConflictResolution(JSONObject):
 
 @dataclass
 class SnapshotMount(JSONObject):
-    """A snapshot's files, to be had in a directory."""
+    """A snapshot to download into a directory.
+
+    Attributes:
+        snapshotid: The snapshot's id.
+        label: The snapshot's label.
+        dir: The local directory.
+        keepfiles: Whether to keep the local files afterwards.
+        keepsnapshot: Whether to keep the snapshot afterwards.
+    """
 
     snapshotid: str = ""
     label: str = ""
@@ -68,7 +101,14 @@ class SnapshotMount(JSONObject):
 
 @dataclass
 class SyncDirMount(JSONObject):
-    """A label's files, to be kept the same as a directory's."""
+    """A label whose files are synchronized with a directory.
+
+    Attributes:
+        label: The label.
+        dir: The local directory.
+        keepfiles: Whether to keep the local files afterwards.
+        onconflicts: How to resolve conflicts.
+    """
 
     label: str = ""
     dir: str = ""
@@ -78,7 +118,13 @@ class SyncDirMount(JSONObject):
 
 @dataclass
 class Filesystem(JSONObject):
-    """The files that a process works with."""
+    """The files that a process uses.
+
+    Attributes:
+        mount: The mount point.
+        snapshots: The snapshots to download.
+        dirs: The directories to synchronize.
+    """
 
     mount: str = ""
     snapshots: list[SnapshotMount] = field(default_factory=list)
@@ -87,10 +133,22 @@ class Filesystem(JSONObject):
 
 @dataclass
 class FunctionSpec(Deferred):
-    """A function to be called, and on what conditions.
+    """A function call and the conditions for running it.
 
-    priority: a step is worth a day of waiting. maxwaittime, maxexectime: seconds, -1 for ever.
-    maxretries: -1 for ever. args and kwargs hold anything that JSON can.
+    Attributes:
+        nodename: The name of the node in a workflow.
+        funcname: The function's name.
+        args: The positional arguments, as JSON values.
+        kwargs: The keyword arguments, as JSON values.
+        priority: Each level moves the process ahead by one day of waiting.
+        maxwaittime: Seconds that it may wait. -1 or 0 means no limit.
+        maxexectime: Seconds that it may run. -1 or 0 means no limit.
+        maxretries: The number of retries after `maxexectime` is exceeded. -1 means no limit.
+        conditions: The requirements for the executor.
+        label: A label for filtering processes.
+        fs: The files that it uses.
+        env: Environment variables, stored as `ENV` attributes.
+        channels: The names of its channels.
     """
 
     nodename: str = ""
@@ -110,7 +168,12 @@ class FunctionSpec(Deferred):
 
 @dataclass
 class WorkflowSpec(JSONObject):
-    """A workflow: functions that wait for each other by conditions.dependencies."""
+    """A workflow: function calls that are linked by `conditions.dependencies`.
+
+    Attributes:
+        colonyname: The colony's name.
+        functionspecs: The calls, each with a unique `nodename`.
+    """
 
     colonyname: str = ""
     functionspecs: list[FunctionSpec] = field(default_factory=list)

@@ -1,4 +1,4 @@
-"""Statistics: how much there is of what."""
+"""Statistics: counts of colonies, executors, processes and workflows."""
 
 from __future__ import annotations
 
@@ -9,7 +9,24 @@ from velocity.py.colonyos.serialization.json_object import JSONObject
 
 @dataclass
 class Statistics(JSONObject):
-    """Counts, of one colony or of all."""
+    """Counts for one colony or for all colonies.
+
+    Attributes:
+        colonies: Colonies.
+        executors: Executors.
+        activeexecutors: Active executors.
+        unregisteredexecutors: `UNREGISTERED` executors.
+        waitingprocesses: `WAITING` processes.
+        runningprocesses: `RUNNING` processes.
+        successfulprocesses: `SUCCESS` processes.
+        failedprocesses: `FAILED` processes.
+        cancelledprocesses: `CANCELLED` processes.
+        waitingworkflows: `WAITING` graphs.
+        runningworkflows: `RUNNING` graphs.
+        successfulworkflows: `SUCCESS` graphs.
+        failedworkflows: `FAILED` graphs.
+        cancelledworkflows: `CANCELLED` graphs.
+    """
 
     colonies: int = 0
     executors: int = 0

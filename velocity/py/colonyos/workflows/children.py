@@ -18,7 +18,7 @@ from velocity.py.colonyos.workflows.workflows import spec_in_workflow
 
 
 class Children(Store):
-    """What an executor adds below the process that it runs."""
+    """Adds children to a running process."""
 
     def add_child(
         self,
@@ -29,15 +29,28 @@ class Children(Store):
         executor_id: str,
         insert: bool = False,
     ) -> Process:
-        """Add a process to a graph, to wait for one that this executor runs. Returns it as stored.
+        """Add a process to a graph as a child of a running process.
 
-        child_process_id: a process that waits and shall wait for the new one, too; "" for none.
-        insert: the new process comes between the parent and all of its children, which wait for it
-        in place of the parent; child_process_id has no effect then. The new process is of the
-        graph's colony and initiator, and a maxexectime of 0 becomes -1.
-        One atomic step. Raises NotFoundError for a graph, a parent or a child that is not there,
-        ProcessStateError for a parent that the executor does not run and a child that does not
-        wait, DuplicateKeyError for an id that is taken, and SchemaError.
+        The new process gets the graph's colony and initiator, and a `maxexectime` of 0 becomes -1.
+
+        Args:
+            process_graph_id: The graph's id.
+            parent_process_id: The id of the parent.
+            child_process_id: The id of a `WAITING` process that must also wait for the new one, or
+                `""`.
+            process: The process to add.
+            executor_id: The id of the executor that is running the parent.
+            insert: If True, the parent's children wait for the new process instead of the parent,
+                and `child_process_id` is ignored.
+
+        Returns:
+            The process as stored.
+
+        Raises:
+            NotFoundError: If the graph does not exist or does not contain the parent or child.
+            ProcessStateError: If the executor is not running the parent, or the child is not
+                `WAITING`.
+            DuplicateKeyError: If the id of the process or of an attribute already exists.
         """
         data = self._data
         check_texts(
@@ -53,10 +66,12 @@ class Children(Store):
         def step(run: Step) -> tuple[NewProcess, Document]:
             graph = run.get("processgraphs", process_graph_id)
             if graph is None:
-                raise NotFoundError(f"there is no process graph {process_graph_id!r}")
+                raise NotFoundError(f"process graph {process_graph_id!r} does not exist")
             parent = _member(run, process_graph_id, parent_process_id)
             if parent["state"] != RUNNING or parent["assignedexecutorid"] != executor_id:
-                raise ProcessStateError(f"executor {executor_id!r} does not run {parent.id!r}")
+                raise ProcessStateError(
+                    f"executor {executor_id!r} is not running process {parent.id!r}"
+                )
             new = _new_child(data, graph, parent, process, moment)
             run.insert("processes", new.id, new.fields)
             for attribute, its in new.documents:
@@ -74,7 +89,7 @@ class Children(Store):
         try:
             new, document = self._atomically(step)
         except DuplicateKeyError as error:
-            what = f"process {process.processid!r}, or an attribute of it,"
+            what = f"process {process.processid!r} or one of its attributes"
             raise DuplicateKeyError(f"{what} already exists: {error}") from None
         new.copy_to(process)
         return process_of(data, document)
@@ -91,7 +106,7 @@ def _member(step: Step, graph_id: str, id: str) -> Document:
 def _new_child(
     data: Data, graph: Document, parent: Document, process: Process, moment: datetime
 ) -> NewProcess:
-    """The process as it belongs to the graph; the object stays as it is."""
+    """Return the process as a member of the graph, without modifying the object."""
     child = copy(process)
     child.spec = spec_in_workflow(process.spec, graph["colonyname"], "process.spec")
     child.initiatorid, child.initiatorname = graph["initiatorid"], graph["initiatorname"]
@@ -112,10 +127,12 @@ def _take_children(step: Step, parent: Document, id: str) -> None:
 
 
 def _add_parent(step: Step, graph: Document, child: Document, id: str) -> None:
-    """Have a process wait for one more."""
+    """Make a process wait for an additional parent."""
     if child["state"] != WAITING:
         state = STATE_NAMES[child["state"]]
-        raise ProcessStateError(f"process {child.id!r} is {state}: it cannot wait for another")
+        raise ProcessStateError(
+            f"process {child.id!r} must be WAITING to get a parent, got {state}"
+        )
     fields = {"parents": [*child["parents"], id], "waitforparents": True}
     step.update("processes", child.id, fields)
     step.update("processes", id, {"children": [child.id]})

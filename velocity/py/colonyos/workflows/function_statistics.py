@@ -1,4 +1,4 @@
-"""Statistics of functions: how often they ran, and how long it took."""
+"""Function statistics: call counts, waiting times and execution times."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from velocity.py.colonyos.storage.store import Data, Step
 
 
 def count_call(data: Data, step: Step, process: Document, moment: datetime) -> None:
-    """Count a process that ends at a moment in the functions of this name that its executor offers.
+    """Add a process that ends at `moment` to the statistics of its executor's function.
 
-    process: as it was before. One that had ended already has been counted.
+    `process` is the document before the transition. If it had already ended, it is not counted
+    again.
     """
     if process["state"] != RUNNING:
         return
@@ -39,7 +40,7 @@ def count_call(data: Data, step: Step, process: Document, moment: datetime) -> N
 
 
 def _counted(function: Document, what: str, seconds: float) -> dict[str, Any]:
-    """Least, most and mean, with one call more."""
+    """Return the minimum, maximum and mean after one more call."""
     calls = function["counter"]
     if calls <= 0:
         return dict.fromkeys((f"min{what}", f"max{what}", f"avg{what}"), seconds)

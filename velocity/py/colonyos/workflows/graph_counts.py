@@ -8,48 +8,68 @@ from velocity.py.colonyos.storage.store import Store
 
 
 class ProcessGraphCounts(Store):
-    """How many process graphs there are, of all colonies and of one."""
+    """Counts of process graphs, in all colonies or in one."""
 
     def count_process_graphs(self) -> int:
-        """The number of graphs of all colonies."""
+        """Return the number of graphs in all colonies."""
         return len(self._data.processgraphs)
 
     def count_waiting_process_graphs(self) -> int:
-        """The number of WAITING graphs of all colonies."""
+        """Return the number of `WAITING` graphs in all colonies."""
         return count_in_state(self._data.processgraphs, WAITING)
 
     def count_running_process_graphs(self) -> int:
-        """The number of RUNNING graphs of all colonies."""
+        """Return the number of `RUNNING` graphs in all colonies."""
         return count_in_state(self._data.processgraphs, RUNNING)
 
     def count_successful_process_graphs(self) -> int:
-        """The number of SUCCESS graphs of all colonies."""
+        """Return the number of `SUCCESS` graphs in all colonies."""
         return count_in_state(self._data.processgraphs, SUCCESS)
 
     def count_failed_process_graphs(self) -> int:
-        """The number of FAILED graphs of all colonies."""
+        """Return the number of `FAILED` graphs in all colonies."""
         return count_in_state(self._data.processgraphs, FAILED)
 
     def count_cancelled_process_graphs(self) -> int:
-        """The number of CANCELLED graphs of all colonies."""
+        """Return the number of `CANCELLED` graphs in all colonies."""
         return count_in_state(self._data.processgraphs, CANCELLED)
 
     def count_waiting_process_graphs_by_colony_name(self, colony_name: str) -> int:
-        """The number of a colony's WAITING graphs."""
+        """Return the number of a colony's `WAITING` graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_in_state(self._data.processgraphs, WAITING, colonyname=colony_name)
 
     def count_running_process_graphs_by_colony_name(self, colony_name: str) -> int:
-        """The number of a colony's RUNNING graphs."""
+        """Return the number of a colony's `RUNNING` graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_in_state(self._data.processgraphs, RUNNING, colonyname=colony_name)
 
     def count_successful_process_graphs_by_colony_name(self, colony_name: str) -> int:
-        """The number of a colony's SUCCESS graphs."""
+        """Return the number of a colony's `SUCCESS` graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_in_state(self._data.processgraphs, SUCCESS, colonyname=colony_name)
 
     def count_failed_process_graphs_by_colony_name(self, colony_name: str) -> int:
-        """The number of a colony's FAILED graphs."""
+        """Return the number of a colony's `FAILED` graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_in_state(self._data.processgraphs, FAILED, colonyname=colony_name)
 
     def count_cancelled_process_graphs_by_colony_name(self, colony_name: str) -> int:
-        """The number of a colony's CANCELLED graphs."""
+        """Return the number of a colony's `CANCELLED` graphs.
+
+        Args:
+            colony_name: The colony's name.
+        """
         return count_in_state(self._data.processgraphs, CANCELLED, colonyname=colony_name)

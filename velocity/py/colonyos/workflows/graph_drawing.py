@@ -28,12 +28,15 @@ COLOURS = {
 
 
 class GraphDrawings(Store):
-    """Process graphs with all that there is to show."""
+    """Process graphs laid out for display."""
 
     def draw_process_graph(self, process_graph_id: str) -> ProcessGraph | None:
-        """The graph with its processids, in the order of adding, its nodes and its edges.
+        """Return a graph with its `processids`, `nodes` and `edges`, or None if it does not exist.
 
-        Each process stands below all of its parents. None when there is no such graph.
+        The ids are in insertion order. Each node is positioned below all of its parents.
+
+        Args:
+            process_graph_id: The graph's id.
         """
         data = self._data
         document = by_id(data.processgraphs, process_graph_id)
@@ -54,7 +57,7 @@ class GraphDrawings(Store):
 
 
 def _nodes(members: dict[str, Process]) -> list[GraphNode]:
-    """In rows, each of which is in the middle."""
+    """Return the nodes, arranged in centred rows."""
     rows: dict[int, list[str]] = {}
     for id, row in _rows(members).items():
         rows.setdefault(row, []).append(id)
@@ -84,7 +87,7 @@ def _rows(members: dict[str, Process]) -> dict[str, int]:
     rows = dict.fromkeys(members, 0)
     left = {id: len(its) for id, its in parents.items()}
     free = [id for id, count in left.items() if not count]
-    for id in free:  # which grows; what is in a loop stays in the first row
+    for id in free:  # the list grows; processes in a cycle stay in the first row
         for child in members[id].children:
             if id in parents.get(child, ()):
                 rows[child] = max(rows[child], rows[id] + 1)

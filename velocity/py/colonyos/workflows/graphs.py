@@ -1,6 +1,6 @@
-"""Process graphs: workflows as they are stored, their states, and their removal.
+"""The storage, state and removal of process graphs.
 
-A graph keeps its roots; which processes it has and how they hang together is on these.
+A graph stores only its roots. Membership and edges are stored in the processes.
 """
 
 from __future__ import annotations
@@ -43,10 +43,14 @@ class ProcessGraphs(Store):
     """Process graphs of colonies."""
 
     def add_process_graph(self, process_graph: ProcessGraph) -> None:
-        """Add a graph, submitted now, in the state that it is in.
+        """Add a graph in its current state, submitted now. Its processes are added separately.
 
-        The object gets a new processgraphid if it has none. Its processes are added on their own;
-        processids, nodes and edges are not stored. Raises SchemaError, DuplicateKeyError.
+        Args:
+            process_graph: The graph. An empty `processgraphid` is replaced with a new id.
+                `processids`, `nodes` and `edges` are not stored.
+
+        Raises:
+            DuplicateKeyError: If the id already exists.
         """
         data = self._data
         id, fields = graph_document(data, process_graph, now())
@@ -54,15 +58,27 @@ class ProcessGraphs(Store):
         process_graph.processgraphid = id
 
     def get_process_graph_by_id(self, process_graph_id: str) -> ProcessGraph | None:
-        """The graph; its processids, nodes and edges are []."""
+        """Return the graph, with empty `processids`, `nodes` and `edges`, or None.
+
+        Args:
+            process_graph_id: The graph's id.
+        """
         data = self._data
         check_text(process_graph_id, "process_graph_id")
         document = document_by_id(data.processgraphs, process_graph_id)
         return None if document is None else graph_of(document)
 
     def set_process_graph_state(self, process_graph_id: str, state: int) -> None:
-        """Set the state. From WAITING to RUNNING sets starttime; SUCCESS, FAILED and CANCELLED set
-        endtime. Raises NotFoundError."""
+        """Set a graph's state.
+
+        Args:
+            process_graph_id: The graph's id.
+            state: The new state. A change from `WAITING` to `RUNNING` sets `starttime`. `SUCCESS`,
+                `FAILED` and `CANCELLED` set `endtime`.
+
+        Raises:
+            NotFoundError: If the graph does not exist.
+        """
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
         checked(state, int, "state")
@@ -70,27 +86,56 @@ class ProcessGraphs(Store):
         self._atomically(lambda step: put_graph_in_state(step, process_graph_id, state, moment))
 
     def find_waiting_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
-        """A colony's WAITING graphs, newest submissiontime first. Raises QueryError."""
+        """Return up to `count` of a colony's `WAITING` graphs, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _graphs(self._data, colony_name, WAITING, count)
 
     def find_running_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
-        """A colony's RUNNING graphs, newest submissiontime first. Raises QueryError."""
+        """Return up to `count` of a colony's `RUNNING` graphs, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _graphs(self._data, colony_name, RUNNING, count)
 
     def find_successful_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
-        """A colony's SUCCESS graphs, newest submissiontime first. Raises QueryError."""
+        """Return up to `count` of a colony's `SUCCESS` graphs, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _graphs(self._data, colony_name, SUCCESS, count)
 
     def find_failed_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
-        """A colony's FAILED graphs, newest submissiontime first. Raises QueryError."""
+        """Return up to `count` of a colony's `FAILED` graphs, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _graphs(self._data, colony_name, FAILED, count)
 
     def find_cancelled_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
-        """A colony's CANCELLED graphs, newest submissiontime first. Raises QueryError."""
+        """Return up to `count` of a colony's `CANCELLED` graphs, newest first.
+
+        Args:
+            colony_name: The colony's name.
+            count: The maximum number of results.
+        """
         return _graphs(self._data, colony_name, CANCELLED, count)
 
     def get_process_graphs(self, colony_name: str) -> list[ProcessGraph]:
-        """A colony's graphs in any state, in the order of adding."""
+        """Return a colony's graphs, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         found = data.processgraphs.find({"colonyname": colony_name}, "sequence")
@@ -99,7 +144,13 @@ class ProcessGraphs(Store):
     def find_process_graphs_by_colony_name(
         self, colony_name: str, seconds: int, state: int
     ) -> list[ProcessGraph]:
-        """A colony's graphs in a state that were submitted in the last `seconds`, oldest first."""
+        """Return a colony's recently submitted graphs in a state, oldest first.
+
+        Args:
+            colony_name: The colony's name.
+            seconds: The maximum time since submission.
+            state: The state to match.
+        """
         data = self._data
         check_text(colony_name, "colony_name")
         wanted = {
@@ -111,42 +162,70 @@ class ProcessGraphs(Store):
         return [graph_of(each) for each in found]
 
     def find_all_waiting_process_graphs(self) -> list[ProcessGraph]:
-        """The WAITING graphs of all colonies, newest submissiontime first."""
+        """Return the `WAITING` graphs of all colonies, newest first."""
         return _graphs_of_all(self._data, WAITING)
 
     def find_all_running_process_graphs(self) -> list[ProcessGraph]:
-        """The RUNNING graphs of all colonies, newest submissiontime first."""
+        """Return the `RUNNING` graphs of all colonies, newest first."""
         return _graphs_of_all(self._data, RUNNING)
 
     def remove_process_graph_by_id(self, process_graph_id: str) -> None:
-        """Remove a graph with every process of it and their attributes."""
+        """Remove a graph, its processes and their attributes.
+
+        Args:
+            process_graph_id: The graph's id.
+        """
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
         if document_by_id(self._data.processgraphs, process_graph_id) is not None:
             self._atomically(lambda step: _remove(step, [process_graph_id]))
 
     def remove_all_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's graphs with every process of them."""
+        """Remove a colony's graphs and all their processes.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"colonyname": colony_name}, colony_name)
 
     def remove_all_waiting_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's WAITING graphs with every process of them, in whatever state."""
+        """Remove a colony's `WAITING` graphs and all their processes, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"state": WAITING, "colonyname": colony_name}, colony_name)
 
     def remove_all_running_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's RUNNING graphs with every process of them, in whatever state."""
+        """Remove a colony's `RUNNING` graphs and all their processes, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"state": RUNNING, "colonyname": colony_name}, colony_name)
 
     def remove_all_successful_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's SUCCESS graphs with every process of them, in whatever state."""
+        """Remove a colony's `SUCCESS` graphs and all their processes, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"state": SUCCESS, "colonyname": colony_name}, colony_name)
 
     def remove_all_failed_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's FAILED graphs with every process of them, in whatever state."""
+        """Remove a colony's `FAILED` graphs and all their processes, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"state": FAILED, "colonyname": colony_name}, colony_name)
 
     def remove_all_cancelled_process_graphs_by_colony_name(self, colony_name: str) -> None:
-        """Remove a colony's CANCELLED graphs with every process of them, in whatever state."""
+        """Remove a colony's `CANCELLED` graphs and all their processes, in any state.
+
+        Args:
+            colony_name: The colony's name.
+        """
         self._remove_graphs({"state": CANCELLED, "colonyname": colony_name}, colony_name)
 
     def _remove_graphs(self, filter: Mapping[str, Any], colony_name: str) -> None:
@@ -208,7 +287,7 @@ def put_graph_in_state(step: Step, id: str, state: int, moment: datetime) -> Non
     """Set a graph's state with the times that go with it. Raises NotFoundError."""
     document = step.get("processgraphs", id)
     if document is None:
-        raise NotFoundError(f"there is no process graph {id!r}")
+        raise NotFoundError(f"process graph {id!r} does not exist")
     fields: dict[str, Any] = {"state": state}
     if state == RUNNING and document["state"] == WAITING:
         fields["starttime"] = moment

@@ -1,6 +1,6 @@
-"""Workflows: graphs of processes, added, moved on, cancelled and closed as one atomic step each.
+"""Atomic submission, progress and cancellation of workflows.
 
-These are the server's steps: a process that is closed takes its graph along.
+These are operations of the ColonyOS server: closing a process also resolves its graph.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
+from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
@@ -54,14 +55,25 @@ class Workflows(Store):
         *,
         input: list[Any] | None = None,
     ) -> ProcessGraph:
-        """Add a graph with one process for each function spec, all or nothing; returns the graph.
+        """Submit a workflow as a graph with one process per function specification.
 
-        conditions.dependencies name, by nodename, the parents of a process; it waits for them.
-        Processes without any are the roots and get `input`. A maxexectime of 0 becomes -1, and
-        every process is of the workflow's colony, whatever its conditions name. The graph returned
-        has its processids, in the order of the specs.
-        Raises SchemaError for a workflow of another colony, one without function specs, a nodename
-        that is empty or there twice, a dependency that is no nodename, and those that form a loop.
+        A process waits for the parents whose `nodename` is in its `conditions.dependencies`. Every
+        process gets the workflow's colony, whatever its conditions specify, and a `maxexectime` of
+        0 becomes -1.
+
+        Args:
+            colony_name: The colony's name.
+            workflowspec: The workflow.
+            initiatorid: The submitter's id.
+            initiatorname: The submitter's name.
+            input: The input of the processes without dependencies.
+
+        Returns:
+            The graph, with `processids` in the order of the specifications.
+
+        Raises:
+            SchemaError: If the workflow is empty or specifies another colony, a `nodename` is empty
+                or duplicated, or the dependencies are unknown or form a cycle.
         """
         data = self._data
         check_texts(colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname)
@@ -75,12 +87,19 @@ class Workflows(Store):
     def close_successful(
         self, process_id: str, output: list[Any] | None = None, *, statistics: bool = False
     ) -> tuple[float, float]:
-        """mark_successful, with the output if it is given, and resolve the process's graph: its
-        children that have no other parent to wait for may be assigned then. One atomic step.
+        """Set a process to `SUCCESS` and resolve its graph, which releases its ready children.
 
-        statistics: count the call, too, in the function that the process's executor has registered.
-        Returns and raises what mark_successful does; SchemaError, too, for output that JSON cannot
-        hold.
+        Args:
+            process_id: The process's id.
+            output: The output, as a list of JSON values. None keeps the stored output.
+            statistics: Whether to add the call to the statistics of the executor's function.
+
+        Returns:
+            The waiting time and the execution time, in seconds.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `WAITING`, `FAILED` or `CANCELLED`.
         """
         data = self._data
         check_text(process_id, "process_id")
@@ -95,9 +114,15 @@ class Workflows(Store):
         return durations(require_found(found, process_id)[0], moment)
 
     def close_failed(self, process_id: str, errs: list[str]) -> None:
-        """mark_failed, and resolve the process's graph, which may fail with it. One atomic step.
+        """Set a process to `FAILED` and resolve its graph, which fails too.
 
-        Raises what mark_failed does.
+        Args:
+            process_id: The process's id.
+            errs: The error messages.
+
+        Raises:
+            NotFoundError: If the process does not exist.
+            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`.
         """
         data = self._data
         check_text(process_id, "process_id")
@@ -109,10 +134,16 @@ class Workflows(Store):
         require_found(found, process_id)
 
     def cancel_process_graph(self, process_graph_id: str) -> None:
-        """Cancel a graph: CANCELLED, and so are its WAITING and RUNNING processes.
+        """Set a graph and its `WAITING` and `RUNNING` processes to `CANCELLED`.
 
-        So is one that has FAILED while other processes of it go on. Raises NotFoundError, and
-        ProcessStateError when it has ended and none of its processes waits or runs.
+        A `FAILED` graph can be cancelled while it has unfinished processes.
+
+        Args:
+            process_graph_id: The graph's id.
+
+        Raises:
+            NotFoundError: If the graph does not exist.
+            ProcessStateError: If the graph and all of its processes have finished.
         """
         data = self._data
         check_text(process_graph_id, "process_graph_id")
@@ -121,14 +152,14 @@ class Workflows(Store):
         def step(run: Step) -> None:
             graph = run.get("processgraphs", process_graph_id)
             members = run.find_committed("processes", {"processgraphid": process_graph_id})
-            going_on = [each for each in members if each["state"] in (WAITING, RUNNING)]
-            if graph is not None and graph["state"] not in (WAITING, RUNNING) and not going_on:
+            unfinished = [each for each in members if each["state"] in (WAITING, RUNNING)]
+            if graph is not None and graph["state"] not in (WAITING, RUNNING) and not unfinished:
                 state = transitions.STATE_NAMES[graph["state"]]
                 raise ProcessStateError(
-                    f"process graph {process_graph_id!r} is {state}: it cannot be cancelled"
+                    f"process graph {process_graph_id!r} is {state} and cannot be cancelled"
                 )
             put_graph_in_state(run, process_graph_id, CANCELLED, moment)
-            for process in going_on:
+            for process in unfinished:
                 fields = transitions.cancelled(process, moment, data.sequence.next())
                 run.update("processes", process.id, fields)
 
@@ -137,13 +168,13 @@ class Workflows(Store):
     def _close(
         self, process_id: str, changes: Changes, moment: datetime, counted: bool = False
     ) -> Changed | None:
-        """change(), and what follows from it for the process's graph.
+        """Apply a transition and resolve the process's graph.
 
-        counted: and for the statistics of its function.
+        If `counted` is True, also update the statistics of its function.
         """
         data = self._data
         seen = document_by_id(data.processes, process_id)
-        if seen is None or not (seen["processgraphid"] or counted):  # which never changes
+        if seen is None or not (seen["processgraphid"] or counted):  # the graph id is fixed
             return apply_transition(data, process_id, changes)
 
         def step(run: Step) -> Changed | None:
@@ -172,7 +203,7 @@ def new_workflow(
     input: list[Any] | None,
     moment: datetime,
 ) -> ProcessGraph:
-    """add_workflow as a part of a step, at a moment."""
+    """Run add_workflow inside an existing step, with `moment` as the submission time."""
     made = _processes(colony_name, workflow, input)
     graph = ProcessGraph.create(colony_name)
     graph.initiatorid, graph.initiatorname = initiatorid, initiatorname
@@ -196,9 +227,9 @@ def new_workflow(
 def start_each(
     those: Collection, start: Callable[[Document], Iterator[ProcessGraph]]
 ) -> list[ProcessGraph]:
-    """The workflows that crons or generators start, each in its turn, in the order of adding.
+    """Start the due workflows of each cron or generator in insertion order, and return them.
 
-    One that fails does not stop the others. The first error is raised at the end.
+    An error does not stop the others. The first error is raised at the end.
     """
     graphs: list[ProcessGraph] = []
     failed: VelocityError | None = None
@@ -216,38 +247,41 @@ def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None
     """The processes of a workflow, with their parents and children."""
     checked(workflow, WorkflowSpec, "workflowspec")
     if workflow.colonyname not in ("", colony_name):
-        other = f"{workflow.colonyname!r} is not {colony_name!r}, the workflow's colony"
-        raise SchemaError(f"workflowspec.colonyname: {other}")
+        raise SchemaError(
+            f"workflowspec.colonyname must be {colony_name!r} or empty, got {workflow.colonyname!r}"
+        )
     specs = checked(workflow.functionspecs, list, "workflowspec.functionspecs")
     if not specs:
-        raise SchemaError("workflowspec.functionspecs: wants one at least")
+        raise SchemaError("workflowspec.functionspecs must not be empty")
     made: dict[str, Process] = {}
     for at, spec in enumerate(specs):
         where = f"workflowspec.functionspecs[{at}]"
         own = spec_in_workflow(checked(spec, FunctionSpec, where), colony_name, where)
         if not own.nodename or own.nodename in made:
-            raise SchemaError(f"{where}.nodename: {own.nodename!r} is empty or there twice")
+            raise SchemaError(
+                f"{where}.nodename must be non-empty and unique, got {own.nodename!r}"
+            )
         made[own.nodename] = Process.create(own)
     for name, process in made.items():
         for dependency in dict.fromkeys(process.spec.conditions.dependencies or ()):
             parent = made.get(dependency)
             if parent is None:
-                raise SchemaError(f"node {name!r} depends on {dependency!r}, which is no node")
+                hint = did_you_mean(dependency, (each for each in made if each != name))
+                raise SchemaError(f"node {name!r} depends on unknown node {dependency!r}{hint}")
             process.parents.append(parent.processid)
             parent.children.append(process.processid)
         process.waitforparents = bool(process.parents)
         if not process.parents and input is not None:
             process.input = input
     processes = list(made.values())
-    _refuse_loops(processes)
+    _reject_cycles(processes)
     return processes
 
 
 def spec_in_workflow(spec: FunctionSpec, colony_name: str, where: str) -> FunctionSpec:
-    """The spec as a process of a workflow has it, of the workflow's colony whatever it names; the
-    one given stays as it is."""
+    """Return a copy of the spec with the workflow's colony, and -1 for a maxexectime of 0."""
     check_texts(**{f"{where}.nodename": spec.nodename})
-    own, conditions = copy(spec), copy(checked(spec.conditions, Conditions, where))
+    own, conditions = copy(spec), copy(checked(spec.conditions, Conditions, f"{where}.conditions"))
     conditions.colonyname = colony_name
     own.conditions = conditions
     if own.maxexectime == 0:
@@ -255,8 +289,8 @@ def spec_in_workflow(spec: FunctionSpec, colony_name: str, where: str) -> Functi
     return own
 
 
-def _refuse_loops(processes: list[Process]) -> None:
-    """Take away, again and again, what waits for nothing: a loop stays."""
+def _reject_cycles(processes: list[Process]) -> None:
+    """Raise SchemaError if a topological sort finds a dependency cycle."""
     waits_for = {process.processid: len(process.parents) for process in processes}
     children = {process.processid: process.children for process in processes}
     free = [id for id, count in waits_for.items() if not count]
@@ -266,4 +300,4 @@ def _refuse_loops(processes: list[Process]) -> None:
             if not waits_for[child]:
                 free.append(child)
     if len(free) < len(processes):
-        raise SchemaError("workflowspec.functionspecs: the dependencies form a loop")
+        raise SchemaError("workflowspec.functionspecs: the dependencies form a cycle")
