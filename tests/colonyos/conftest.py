@@ -1,4 +1,4 @@
-"""Fixtures of the adapter's tests."""
+"""Fixtures for the adapter tests."""
 
 from __future__ import annotations
 
@@ -10,6 +10,6 @@ from velocity.py.colonyos.adapter import ColonyOSAdapter
 
 @pytest.fixture
 def adapter():
-    """An adapter on a database in memory, empty."""
+    """An adapter on an empty in-memory database."""
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         yield adapter

@@ -41,7 +41,7 @@ def test_an_entry_reads_back_as_it_was_added(adapter):
     assert adapter.get_blueprint_history_by_generation(blueprint.blueprintid, 1) == history
 
 
-def test_an_empty_id_becomes_a_new_one_and_ids_are_unique(adapter):
+def test_empty_id_is_generated_and_ids_are_unique(adapter):
     history = added(adapter)
     assert len(history.historyid) == 64
     with pytest.raises(DuplicateKeyError, match="already exists"):
@@ -49,7 +49,7 @@ def test_an_empty_id_becomes_a_new_one_and_ids_are_unique(adapter):
     assert adapter.get_blueprint_history("other", 0) == []
 
 
-def test_the_newest_come_first_and_ties_the_later_added_first(adapter):
+def test_history_is_newest_first_with_ties_in_reverse_insertion_order(adapter):
     for generation, minutes in [(1, 5), (2, 1), (3, 5), (4, 9)]:
         added(adapter, "b", generation, minutes)
     added(adapter, "other", 7)
@@ -60,7 +60,7 @@ def test_the_newest_come_first_and_ties_the_later_added_first(adapter):
     assert adapter.get_blueprint_history("none", 0) == []
 
 
-def test_one_generation_is_found(adapter):
+def test_get_by_generation(adapter):
     first = added(adapter, "b", 1, 5)
     added(adapter, "b", 1, 1)
     second = added(adapter, "b", 2)
@@ -70,7 +70,7 @@ def test_one_generation_is_found(adapter):
     assert adapter.get_blueprint_history_by_generation("b", 3) is None
 
 
-def test_a_blueprint_s_history_is_removed(adapter):
+def test_remove_deletes_history_of_one_blueprint(adapter):
     added(adapter, "b", 1), added(adapter, "b", 2), added(adapter, "other", 3)
     for _ in range(2):
         adapter.remove_blueprint_history("b")
@@ -100,7 +100,7 @@ def test_history_is_read_by_index(adapter):
 @pytest.mark.parametrize(
     "wrong", [{"spec": {"a": b"b"}}, {"status": {1: 2}}, {"kind": 5}, {"historyid": 7}]
 )
-def test_wrong_entries_are_refused(adapter, wrong):
+def test_invalid_entries_are_rejected(adapter, wrong):
     with pytest.raises(SchemaError):
         added(adapter, **wrong)
     assert adapter.get_blueprint_history("b", 0) == []

@@ -47,7 +47,7 @@ def names(found):
 
 
 class TestBlueprints:
-    def test_one_reads_back_as_it_was_added(self, adapter):
+    def test_add_and_get_round_trip(self, adapter):
         blueprint = a_blueprint(location="Here")
         blueprint.spec = {"replicas": 2**70, "nested": {"list": [1, 2.5, None, True, "ä"]}}
         blueprint.status = {"ready": False}
@@ -57,7 +57,7 @@ class TestBlueprints:
         assert adapter.get_blueprint_by_id(blueprint.blueprintid) == blueprint
         assert adapter.get_blueprint_by_name("ns", "b") == blueprint
 
-    def test_an_empty_id_becomes_a_new_one(self, adapter):
+    def test_empty_id_is_generated(self, adapter):
         blueprint = added(adapter, blueprintid="")
         assert len(blueprint.blueprintid) == 64
         assert adapter.get_blueprint_by_id(blueprint.blueprintid) == blueprint
@@ -71,14 +71,14 @@ class TestBlueprints:
         added(adapter, namespace="other")
         assert adapter.count_blueprints() == 2
 
-    def test_absent_ones_are_none(self, adapter):
+    def test_get_returns_none_if_missing(self, adapter):
         added(adapter)
         assert adapter.get_blueprint_by_id("absent") is None
         assert adapter.get_blueprint_by_id("") is None
         assert adapter.get_blueprint_by_name("ns", "B") is None
         assert adapter.get_blueprint_by_name("other", "b") is None
 
-    def test_lists_are_by_namespace_and_name(self, adapter):
+    def test_lists_are_sorted_by_namespace_and_name(self, adapter):
         for namespace, name, kind in [
             ("y", "b", "K"),
             ("x", "c", "K"),
@@ -133,7 +133,7 @@ class TestBlueprints:
         assert found("nowhere") == []
         assert adapter.get_blueprint_by_name("ns", "c").metadata.locationname == "Berlin"
 
-    def test_an_update_replaces_the_whole(self, adapter):
+    def test_update_replaces_all_fields(self, adapter):
         blueprint = added(adapter, status={"old": 1}, location="Oslo")
         other = added(adapter, "other")
         changed = a_blueprint(
@@ -149,7 +149,7 @@ class TestBlueprints:
         ]
         assert adapter.get_blueprint_by_name("ns", "other") == other
 
-    def test_an_update_cannot_take_a_name(self, adapter):
+    def test_update_rejects_duplicate_name(self, adapter):
         blueprint = added(adapter)
         other = added(adapter, "other")
         changed = copy.deepcopy(other)
@@ -158,12 +158,12 @@ class TestBlueprints:
             adapter.update_blueprint(changed)
         assert adapter.get_blueprints() == [blueprint, other]
 
-    def test_an_update_of_an_absent_one_does_nothing(self, adapter):
+    def test_update_of_missing_blueprint_does_nothing(self, adapter):
         adapter.update_blueprint(a_blueprint())
         adapter.update_blueprint(a_blueprint(blueprintid=""))
         assert adapter.get_blueprints() == []
 
-    def test_a_status_is_replaced_alone(self, adapter):
+    def test_update_status_changes_only_status(self, adapter):
         blueprint = added(adapter, status={"old": 1}, spec={"a": 1})
         status = {"ready": [1, {"x": None}], "size": 2**70}
         adapter.update_blueprint_status(blueprint.blueprintid, status)
@@ -173,7 +173,7 @@ class TestBlueprints:
         adapter.update_blueprint_status(blueprint.blueprintid, {})
         assert adapter.get_blueprint_by_id(blueprint.blueprintid).status == {}
 
-    def test_a_status_wants_a_blueprint(self, adapter):
+    def test_update_status_of_missing_blueprint_raises_not_found(self, adapter):
         for absent in ("absent", ""):
             with pytest.raises(NotFoundError):
                 adapter.update_blueprint_status(absent, {})
@@ -181,7 +181,7 @@ class TestBlueprints:
     @pytest.mark.parametrize(
         "status", [None, [], "x", {"a": float("nan")}, {"a": b"b"}, {1: 2}, {"a": {1}}]
     )
-    def test_wrong_states_are_refused(self, adapter, status):
+    def test_invalid_status_is_rejected(self, adapter, status):
         blueprint = added(adapter, status={"old": 1})
         with pytest.raises(SchemaError):
             adapter.update_blueprint_status(blueprint.blueprintid, status)
@@ -191,7 +191,7 @@ class TestBlueprints:
             added(adapter, "other", status=status)
         assert adapter.get_blueprints() == [blueprint]
 
-    def test_states_and_changes_do_not_undo_each_other(self, adapter):
+    def test_concurrent_status_updates_do_not_undo_full_updates(self, adapter):
         id = added(adapter).blueprintid
 
         def work(number):
@@ -208,7 +208,7 @@ class TestBlueprints:
         found = adapter.get_blueprint_by_id(id)
         assert found.metadata.generation == 99 and found.status["round"] in (99, -1)
 
-    def test_they_are_removed_by_id_name_and_namespace(self, adapter):
+    def test_remove_by_id_name_and_namespace(self, adapter):
         blueprints = [added(adapter, name) for name in "abcd"]
         added(adapter, "a", "other")
         adapter.remove_blueprint_by_id(blueprints[0].blueprintid)
@@ -220,7 +220,7 @@ class TestBlueprints:
         adapter.remove_blueprints_by_namespace("ns")
         assert names(adapter.get_blueprints()) == [("other", "a")]
 
-    def test_what_is_read_is_the_reader_s_own(self, adapter):
+    def test_returned_objects_are_copies(self, adapter):
         blueprint = added(adapter, spec={"list": []}, status={"a": []})
         kept = copy.deepcopy(blueprint)
         blueprint.spec["list"].append(1)
@@ -255,14 +255,14 @@ class TestBlueprints:
             {"spec": {1: "a"}},
         ],
     )
-    def test_wrong_ones_are_refused(self, adapter, wrong):
+    def test_invalid_fields_are_rejected(self, adapter, wrong):
         with pytest.raises(SchemaError):
             added(adapter, **wrong)
         assert adapter.count_blueprints() == 0
 
 
 class TestDefinitions:
-    def test_one_reads_back_as_it_was_added(self, adapter):
+    def test_add_and_get_round_trip(self, adapter):
         definition = a_definition()
         definition.spec.names.shortNames = ["k"]
         adapter.add_blueprint_definition(definition)
@@ -272,7 +272,7 @@ class TestDefinitions:
         assert adapter.get_blueprint_definition_by_name("ns", "d") == definition
         assert definition.kind == "BlueprintDefinition"
 
-    def test_an_empty_id_becomes_a_new_one(self, adapter):
+    def test_empty_id_is_generated(self, adapter):
         definition = defined(adapter, blueprintdefinitionid="")
         assert len(definition.blueprintdefinitionid) == 64
         assert (
@@ -288,7 +288,7 @@ class TestDefinitions:
         defined(adapter, namespace="other")
         assert adapter.count_blueprint_definitions() == 2
 
-    def test_absent_ones_are_none(self, adapter):
+    def test_get_returns_none_if_missing(self, adapter):
         defined(adapter)
         assert adapter.get_blueprint_definition_by_id("absent") is None
         assert adapter.get_blueprint_definition_by_id("") is None
@@ -296,7 +296,7 @@ class TestDefinitions:
         assert adapter.get_blueprint_definition_by_name("other", "d") is None
         assert adapter.get_blueprint_definition_by_kind("kind") is None
 
-    def test_lists_are_by_name(self, adapter):
+    def test_lists_are_sorted_by_name(self, adapter):
         for namespace, name, group in [
             ("y", "b", "g"),
             ("y", "c", "h"),
@@ -319,7 +319,7 @@ class TestDefinitions:
         assert adapter.get_blueprint_definitions_by_group("z") == []
         assert adapter.count_blueprint_definitions() == 4
 
-    def test_the_oldest_of_a_kind_in_any_namespace_is_found(self, adapter):
+    def test_get_by_kind_returns_oldest_across_namespaces(self, adapter):
         first = defined(adapter, "z", "z", "K")
         second = defined(adapter, "a", "a", "K")
         defined(adapter, "b", "b", "L")
@@ -327,7 +327,7 @@ class TestDefinitions:
         adapter.remove_blueprint_definition_by_id(first.blueprintdefinitionid)
         assert adapter.get_blueprint_definition_by_kind("K") == second
 
-    def test_an_update_replaces_the_whole(self, adapter):
+    def test_update_replaces_all_fields(self, adapter):
         id = defined(adapter).blueprintdefinitionid
         other = defined(adapter, "other")
         changed = a_definition("new", "ns2", "Kind2", "group2", blueprintdefinitionid=id)
@@ -340,7 +340,7 @@ class TestDefinitions:
         adapter.update_blueprint_definition(a_definition("absent"))
         assert adapter.get_blueprint_definitions() == [changed, other]
 
-    def test_they_are_removed_by_id_and_name(self, adapter):
+    def test_remove_by_id_and_name(self, adapter):
         id = defined(adapter, "a").blueprintdefinitionid
         defined(adapter, "b"), defined(adapter, "c")
         for _ in range(2):
@@ -350,14 +350,14 @@ class TestDefinitions:
         adapter.remove_blueprint_definition_by_name("ns", "b")
         assert names(adapter.get_blueprint_definitions()) == [("ns", "c")]
 
-    def test_wrong_ones_are_refused(self, adapter):
+    def test_invalid_fields_are_rejected(self, adapter):
         for wrong in ({"metadata": None}, {"spec": None}, {"blueprintdefinitionid": 1}):
             with pytest.raises(SchemaError):
                 defined(adapter, **wrong)
         assert adapter.count_blueprint_definitions() == 0
 
 
-def test_of_many_of_one_name_one_is_added(adapter):
+def test_concurrent_adds_of_same_name_have_one_winner(adapter):
     def add(number):
         try:
             return added(adapter).blueprintid
@@ -368,7 +368,7 @@ def test_of_many_of_one_name_one_is_added(adapter):
     assert winners == [each.blueprintid for each in adapter.get_blueprints()]
 
 
-def test_blueprints_and_definitions_stay_when_their_colony_goes(adapter):
+def test_blueprints_and_definitions_survive_colony_removal(adapter):
     from velocity.py.colonyos import BlueprintHistory, Colony
 
     adapter.add_colony(Colony(colonyid="id", name="ns"))

@@ -1,4 +1,4 @@
-"""Colonies: unique by name; a colony goes with all that belongs to it, in one step."""
+"""Colonies: names are unique, and removing a colony removes its records atomically."""
 
 from __future__ import annotations
 
@@ -25,25 +25,25 @@ def test_a_colony_reads_back_as_added(adapter):
     assert adapter.count_colonies() == 1
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     given = Colony(name="c")
     adapter.add_colony(given)
     assert len(given.colonyid) == 64
     assert adapter.get_colony_by_id(given.colonyid) == given
 
 
-def test_a_name_is_taken(adapter):
+def test_name_is_unique_but_id_is_not(adapter):
     adapter.add_colony(Colony("1", "c"))
-    refused = Colony("", "c")
+    rejected = Colony("", "c")
     with pytest.raises(DuplicateKeyError, match="'c'.*already exists"):
-        adapter.add_colony(refused)
-    assert refused.colonyid == ""
+        adapter.add_colony(rejected)
+    assert rejected.colonyid == ""
     adapter.add_colony(Colony("1", "d"))
     assert adapter.get_colonies() == [Colony("1", "c"), Colony("1", "d")]
     assert adapter.get_colony_by_id("1").name == "c"  # the oldest
 
 
-def test_of_many_at_once_one_wins(adapter):
+def test_concurrent_duplicate_adds_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_colony(Colony(str(number), "c"))
@@ -56,7 +56,7 @@ def test_of_many_at_once_one_wins(adapter):
     assert adapter.get_colonies() == [Colony(str(won.index(True)), "c")]
 
 
-def test_colonies_are_in_the_order_of_adding(adapter):
+def test_colonies_are_in_insertion_order(adapter):
     for name in ("z", "a", "m"):
         adapter.add_colony(Colony(name, name))
     assert [each.name for each in adapter.get_colonies()] == ["z", "a", "m"]
@@ -64,7 +64,7 @@ def test_colonies_are_in_the_order_of_adding(adapter):
     assert [each.name for each in adapter.get_colonies()] == ["b", "a", "m"]
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     assert adapter.get_colonies() == []
     assert adapter.count_colonies() == 0
     for name in ("c", "", "x" * 3000):
@@ -77,7 +77,7 @@ def test_what_is_absent(adapter):
     assert adapter.get_colonies() == []
 
 
-def test_renaming_moves_the_record_alone(adapter):
+def test_rename_changes_only_the_colony_record(adapter):
     adapter.add_colony(Colony("1", "c"))
     adapter.add_user(User("c", "2", "u"))
     adapter.rename_colony("c", "d")
@@ -87,7 +87,7 @@ def test_renaming_moves_the_record_alone(adapter):
     assert adapter.get_users_by_colony_name("d") == []
 
 
-def test_renaming_to_a_name_that_is_taken(adapter):
+def test_rename_rejects_existing_name(adapter):
     adapter.add_colony(Colony("1", "c"))
     adapter.add_colony(Colony("2", "d"))
     with pytest.raises(DuplicateKeyError, match="'d'.*already exists"):
@@ -96,7 +96,7 @@ def test_renaming_to_a_name_that_is_taken(adapter):
     assert adapter.get_colonies() == [Colony("1", "c"), Colony("2", "d")]
 
 
-def test_an_id_changes_where_name_and_old_id_match(adapter):
+def test_change_id_requires_matching_name_and_old_id(adapter):
     adapter.add_colony(Colony("1", "c"))
     adapter.add_colony(Colony("1", "d"))
     adapter.change_colony_id("c", "2", "3")
@@ -107,7 +107,7 @@ def test_an_id_changes_where_name_and_old_id_match(adapter):
     assert adapter.get_colony_by_id("1").name == "d"
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = Colony("1", "c")
     adapter.add_colony(given)
     given.name = "changed"
@@ -117,7 +117,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "c", 5, Colony])
-def test_what_is_no_colony_is_refused(adapter, bad):
+def test_non_colony_is_rejected(adapter, bad):
     with pytest.raises(SchemaError, match="colony"):
         adapter.add_colony(bad)
     assert adapter.get_colonies() == []
@@ -125,14 +125,14 @@ def test_what_is_no_colony_is_refused(adapter, bad):
 
 @pytest.mark.parametrize("field", ["colonyid", "name"])
 @pytest.mark.parametrize("bad", [None, 5, b"x", "\ud800"], ids=repr)
-def test_fields_are_strings(adapter, field, bad):
+def test_fields_must_be_strings(adapter, field, bad):
     with pytest.raises(SchemaError, match=field):
         adapter.add_colony(dataclasses.replace(Colony("1", "c"), **{field: bad}))
     assert adapter.get_colonies() == []
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_strings(adapter, bad):
+def test_arguments_must_be_strings(adapter, bad):
     adapter.add_colony(Colony("1", "c"))
     for method in (
         adapter.get_colony_by_id,
@@ -150,7 +150,7 @@ def test_arguments_are_strings(adapter, bad):
     assert adapter.get_colonies() == [Colony("1", "c")]
 
 
-def test_a_colony_goes_with_all_that_belongs_to_it(adapter):
+def test_remove_deletes_dependent_records_atomically(adapter):
     fill_colony(adapter, "c")
     fill_colony(adapter, "other")
     before, other = belongings(adapter, "c"), belongings(adapter, "other")
@@ -164,7 +164,7 @@ def test_a_colony_goes_with_all_that_belongs_to_it(adapter):
         adapter.remove_colony_by_name("c")
 
 
-def test_attributes_go_with_their_processes(adapter):
+def test_remove_deletes_attributes_of_removed_processes(adapter):
     put_record(adapter, "colonies", "1", name="c")
     for process, colony in [("p", "c"), ("q", "c"), ("r", "d")]:
         put_record(adapter, "processes", process, colonyname=colony)
@@ -175,7 +175,7 @@ def test_attributes_go_with_their_processes(adapter):
     assert list(adapter._data.attributes) == ["of r"]
 
 
-def test_what_is_under_the_name_of_no_colony_stays(adapter):
+def test_remove_after_rename_keeps_records_under_old_name(adapter):
     fill_colony(adapter, "c")
     adapter.rename_colony("c", "d")
     adapter.remove_colony_by_name("d")
@@ -183,8 +183,8 @@ def test_what_is_under_the_name_of_no_colony_stays(adapter):
     assert {name for name, ids in kept.items() if not ids} == {"colonies"}
 
 
-def test_a_removal_that_fails_removes_nothing(tmp_path):
-    """The disk refuses the batch: all is there still, also after opening again."""
+def test_failed_removal_removes_nothing(tmp_path):
+    """The sync fails, so all records remain, even after a reopen."""
     config = Config(data_dir=str(tmp_path / "d"), storage_mode="persistent", sync_writes=True)
     adapter = ColonyOSAdapter(config)
     fill_colony(adapter, "c")
@@ -193,7 +193,7 @@ def test_a_removal_that_fails_removes_nothing(tmp_path):
         with pytest.raises(StorageError):
             adapter.remove_colony_by_name("c")
         assert belongings(adapter, "c") == before
-    with pytest.raises(StorageError):  # what could not be written is lost, which closing says
+    with pytest.raises(StorageError):  # close reports the failed write
         adapter.close()
     with ColonyOSAdapter(config) as adapter:
         assert belongings(adapter, "c") == before
@@ -202,8 +202,8 @@ def test_a_removal_that_fails_removes_nothing(tmp_path):
         assert {name for name, ids in belongings(adapter, "c").items() if ids} == STAYS
 
 
-def test_a_colony_goes_while_others_change_what_belongs_to_it(adapter):
-    """Writers on its documents cannot keep the removal from coming to its end."""
+def test_remove_completes_despite_concurrent_writers(adapter):
+    """Concurrent writes to the colony's documents cannot starve the removal."""
     fill_colony(adapter, "c", each=500)
     gone = threading.Event()
 

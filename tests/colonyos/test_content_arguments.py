@@ -1,4 +1,4 @@
-"""What every method on content refuses: None, wrong types, and any call after close()."""
+"""Every content method rejects None, wrong types, and any call after close()."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ GROUPS = [
     BlueprintHistories,
     Retention,
 ]
-RIGHT = {
+VALID = {
     "generator": Generator,
     "generator_arg": GeneratorArg,
     "cron": Cron,
@@ -90,12 +90,12 @@ METHODS = [
 
 
 def arguments(names):
-    """A right value for each that has to be given; a text where nothing else is said."""
-    return {name: RIGHT.get(name, str)() for name in names if name not in MAY_BE_NONE}
+    """A valid value for each required parameter. Parameters not listed in VALID are strings."""
+    return {name: VALID.get(name, str)() for name in names if name not in MAY_BE_NONE}
 
 
-def test_no_group_overrides_another_s_methods():
-    """Groups are put together by inheritance: a name used twice would be the first group's."""
+def test_base_classes_do_not_override_each_other():
+    """The groups are mixins, so the first definition of a name would hide any other."""
     owners = {}
     for group in ColonyOSAdapter.__mro__[1:-1]:
         for name in vars(group):
@@ -104,20 +104,20 @@ def test_no_group_overrides_another_s_methods():
     assert {name: groups for name, groups in owners.items() if len(groups) > 1} == {}
 
 
-def test_no_method_is_left_out():
+def test_method_list_is_complete():
     assert len(METHODS) > 100
     assert len({each.values[0] for each in METHODS}) == len(METHODS)
 
 
 @pytest.mark.parametrize("method, names", METHODS)
-def test_closed(adapter, method, names):
+def test_method_raises_after_close(adapter, method, names):
     adapter.close()
     with pytest.raises(DatabaseClosedError):
         getattr(adapter, method)(**arguments(names))
 
 
 @pytest.mark.parametrize("method, names", METHODS)
-def test_none_and_wrong_types(adapter, method, names):
+def test_method_rejects_none_and_wrong_types(adapter, method, names):
     for name in names:
         for wrong in (None, object(), b"bytes", 1.5):
             if wrong is None and name in MAY_BE_NONE | MAY_BE_NONE_IN.get(method, set()):

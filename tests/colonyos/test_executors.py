@@ -1,4 +1,5 @@
-"""Executors: unique by name, registered again after they were removed; what they leave behind."""
+"""Executors: unique names, registering again after removal, and the effect of removal on
+processes."""
 
 from __future__ import annotations
 
@@ -99,7 +100,7 @@ def test_an_executor_reads_back_as_added(adapter):
     assert adapter.get_executors_by_blueprint_id("b") == [read]
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     given = executor("e")
     adapter.add_executor(given)
     assert len(given.executorid) == 64
@@ -107,21 +108,21 @@ def test_an_empty_id_gets_a_new_one(adapter):
 
 
 @pytest.mark.parametrize("state", [PENDING, APPROVED, REJECTED])
-def test_a_name_is_taken_in_its_colony_only(adapter, state):
+def test_name_is_unique_per_colony(adapter, state):
     adapter.add_executor(executor("e", "1"))
     adapter._set("c", "e", {"state": state})
     before = adapter.get_executors()
-    refused = executor("e")
+    rejected = executor("e")
     with pytest.raises(DuplicateKeyError, match="'e'.*'c'.*already exists"):
-        adapter.add_executor(refused)
-    assert refused.executorid == ""
+        adapter.add_executor(rejected)
+    assert rejected.executorid == ""
     assert adapter.get_executors() == before
     adapter.add_executor(executor("e", "2", "d"))
     adapter.add_executor(executor("E", "3"))
     assert adapter.count_executors() == 3
 
 
-def test_one_that_was_removed_is_registered_again(adapter):
+def test_removed_executor_can_register_again(adapter):
     first = executor(
         "e",
         "1",
@@ -160,12 +161,12 @@ def test_one_that_was_removed_is_registered_again(adapter):
     assert adapter.get_executor_by_id("1") is None
     assert adapter.get_executor_by_id("2") == read
     assert adapter.get_executors_by_blueprint_id("b") == []
-    assert names(adapter.get_executors()) == ["e", "later"]  # one record, in its place
+    assert names(adapter.get_executors()) == ["e", "later"]  # the record keeps its position
     with pytest.raises(DuplicateKeyError):
         adapter.add_executor(again)
 
 
-def test_registering_again_gives_an_empty_id_a_new_one(adapter):
+def test_registering_again_generates_empty_id(adapter):
     adapter.add_executor(executor("e", "1"))
     adapter.remove_executor_by_name("c", "e")
     again = executor("e")
@@ -175,7 +176,7 @@ def test_registering_again_gives_an_empty_id_a_new_one(adapter):
 
 
 @pytest.mark.parametrize("removed", [False, True])
-def test_of_many_at_once_one_wins(adapter, removed):
+def test_concurrent_duplicate_adds_have_one_winner(adapter, removed):
     def attempt(number):
         try:
             adapter.add_executor(executor("e", str(number)))
@@ -194,8 +195,8 @@ def test_of_many_at_once_one_wins(adapter, removed):
         adapter.remove_executors_by_colony_name("c")
 
 
-def test_adding_and_removing_at_once(adapter):
-    """Each registration is ended by one removal: never is one added that is there."""
+def test_concurrent_add_and_remove_never_register_twice(adapter):
+    """An add succeeds only after a removal, never while the executor is registered."""
     adapter.add_executor(executor("e", "0"))
 
     def work(number):
@@ -214,11 +215,11 @@ def test_adding_and_removing_at_once(adapter):
     (read,) = adapter.get_executors_by_colony_name("c")
     assert added + removed == 400
     assert read.state in (PENDING, UNREGISTERED)
-    assert added <= removed  # some removals met one that was removed already
+    assert added <= removed  # some removals found it already removed
     assert adapter.count_executors() == (read.state == PENDING)
 
 
-def test_approving_and_rejecting(adapter):
+def test_approve_and_reject_set_state_by_id(adapter):
     for name in ("a", "b"):
         adapter.add_executor(executor(name, name))
     given = executor("another name", "a", "another colony")
@@ -236,7 +237,7 @@ def test_approving_and_rejecting(adapter):
     assert adapter.get_executor_by_id("a").state == REJECTED
 
 
-def test_marking_alive(adapter):
+def test_mark_alive_updates_only_last_heard_time(adapter):
     for name in ("a", "b"):
         adapter.add_executor(executor(name, name, lastheardfromtime=HEARD))
     given = adapter.get_executor_by_id("a")
@@ -295,7 +296,7 @@ def test_lists_and_counts(adapter):
     assert by_state("c", 17) == 0
 
 
-def test_an_id_that_several_have(adapter):
+def test_lookup_by_shared_id_returns_oldest(adapter):
     for colony, name in [("d", "b"), ("c", "a"), ("c", "z")]:
         adapter.add_executor(executor(name, "same", colony))
     assert adapter.get_executor_by_id("same").executorname == "b"  # the oldest
@@ -304,7 +305,7 @@ def test_an_id_that_several_have(adapter):
     assert adapter.get_executor_by_id("new").executorname == "a"
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     adapter.add_executor(executor("e", "1"))
     before = adapter.get_executors()
     for id in ("2", "", "x" * 3000):
@@ -320,7 +321,7 @@ def test_what_is_absent(adapter):
 
 
 class Processes:
-    """Processes put past the adapter's methods, in the colony's every state."""
+    """Writes process records in any state directly, bypassing the adapter's methods."""
 
     STARTED = datetime(2024, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
     SET = datetime(2024, 9, 9, tzinfo=timezone.utc)
@@ -341,7 +342,8 @@ class Processes:
         return self._adapter._data.processes[id].fields
 
     def is_requeued(self, id, before):
-        """As it was but back in its place, with a state that was set just now."""
+        """Whether the process is back at its queue position with a newly set state, otherwise
+        unchanged."""
         after = self[id]
         assert after["statesequence"] > before["statesequence"]
         return after == {
@@ -357,7 +359,7 @@ def processes(adapter):
     return Processes(adapter)
 
 
-def test_what_a_removed_executor_runs_goes_back_to_the_queue(adapter, processes):
+def test_remove_requeues_running_processes_and_deletes_functions(adapter, processes):
     adapter.add_executor(executor("e", "1"))
     adapter.add_executor(executor("other", "2"))
     for function in ("f", "g"):
@@ -379,14 +381,14 @@ def test_what_a_removed_executor_runs_goes_back_to_the_queue(adapter, processes)
         if id in "ab":
             assert processes.is_requeued(id, before[id])
         else:
-            assert processes[id] == before[id]  # finished ones keep its id
+            assert processes[id] == before[id]  # finished processes keep the executor id
     read = adapter.get_executor_by_name("c", "e")
     assert (read.state, read.executorid) == (UNREGISTERED, "1")
     assert adapter.get_executor_by_name("c", "other").state == PENDING
 
 
-def test_a_requeued_process_keeps_its_place(adapter):
-    """Removing its executor gives it to the next one before what was added later."""
+def test_requeued_process_keeps_its_queue_position(adapter):
+    """After its executor is removed, a process is assigned before those that were added later."""
     adapter.add_executor(executor("e", "1"))
     added = []
     for name in ("first", "second", "third"):
@@ -418,7 +420,7 @@ def test_a_requeued_process_keeps_its_place(adapter):
     assert next_one().processid == added[2].processid
 
 
-def test_requeued_processes_are_pending_for_their_attributes(adapter, processes):
+def test_attributes_of_requeued_process_are_pending(adapter, processes):
     adapter.add_executor(executor("e", "1"))
     processes.put("a", statesequence=2**40)
     adapter.add_attribute(Attribute.create("a", "c", "", 3, "k", "v"))
@@ -454,7 +456,7 @@ def test_requeued_processes_keep_their_deadline(adapter, processes, fields, dead
     assert processes["a"]["execdeadlineset"] is True
 
 
-def test_removing_one_that_was_removed(adapter, processes):
+def test_removing_unregistered_executor_still_requeues(adapter, processes):
     adapter.add_executor(executor("e", "1"))
     adapter.remove_executor_by_name("c", "e")
     processes.put("a")
@@ -463,7 +465,7 @@ def test_removing_one_that_was_removed(adapter, processes):
     assert processes["a"]["state"] == WAITING
 
 
-def test_removing_all_of_a_colony(adapter, processes):
+def test_remove_by_colony_deletes_executors_and_requeues_processes(adapter, processes):
     for colony, name in [("c", "e"), ("c", "f"), ("d", "e")]:
         adapter.add_executor(executor(name, colony + name, colony))
         adapter.add_function(Function(colony + name, name, "python", colony, "f"))
@@ -485,8 +487,9 @@ def test_removing_all_of_a_colony(adapter, processes):
     assert adapter.get_functions("d") != []
 
 
-def test_a_process_that_ends_meanwhile_is_not_requeued(adapter, processes):
-    """Its end and the removal are in some order: it is done or back in the queue, not between."""
+def test_process_that_finishes_during_removal_is_not_requeued(adapter, processes):
+    """The two operations are serialized: the process is either finished or requeued, never a
+    mix."""
     for round in range(20):
         adapter.add_executor(executor("e", "1"))
         ids = [f"{round} {number}" for number in range(20)]
@@ -510,7 +513,7 @@ def test_a_process_that_ends_meanwhile_is_not_requeued(adapter, processes):
                 assert (read["state"], read["assignedexecutorid"]) == (WAITING, "")
 
 
-def test_an_id_changes_where_colony_and_old_id_match(adapter, processes):
+def test_change_id_requires_matching_colony_and_old_id(adapter, processes):
     adapter.add_executor(executor("e", "1"))
     adapter.add_executor(executor("e", "1", "d"))
     processes.put("a")
@@ -523,7 +526,7 @@ def test_an_id_changes_where_colony_and_old_id_match(adapter, processes):
     assert processes["a"]["assignedexecutorid"] == "1"
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = executor(
         "e",
         "1",
@@ -549,7 +552,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "e", 5, Executor])
-def test_what_is_no_executor_is_refused(adapter, bad):
+def test_non_executor_is_rejected(adapter, bad):
     for method in (
         adapter.add_executor,
         adapter.approve_executor,
@@ -582,21 +585,21 @@ def test_what_is_no_executor_is_refused(adapter, bad):
         *((field, bad) for field in ("capabilities", "allocations") for bad in (None, {}, [])),
     ],
 )
-def test_fields_are_of_their_types(adapter, field, bad):
+def test_wrong_field_types_are_rejected(adapter, field, bad):
     with pytest.raises(SchemaError):
         adapter.add_executor(dataclasses.replace(executor("e"), **{field: bad}))
     assert adapter.get_executors() == []
     adapter.add_executor(executor("e", "1"))
     adapter.remove_executor_by_name("c", "e")
     if field == "requirefuncreg":
-        return  # of one that is registered again nothing is taken from it
+        return  # registering again ignores this field
     with pytest.raises(SchemaError):
         adapter.add_executor(dataclasses.replace(executor("e", "2"), **{field: bad}))
     assert adapter.get_executor_by_name("c", "e").state == UNREGISTERED
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_of_their_types(adapter, bad):
+def test_wrong_argument_types_are_rejected(adapter, bad):
     adapter.add_executor(executor("e", "1"))
     before = adapter.get_executors()
     for method in (
@@ -628,7 +631,7 @@ def test_arguments_are_of_their_types(adapter, bad):
     assert adapter.get_executors() == before
 
 
-def test_an_executor_by_colony_and_id(adapter):
+def test_get_by_id_can_filter_by_colony(adapter):
     for colony in "cd":
         adapter.add_executor(
             Executor(executorid="same", executorname=f"of {colony}", colonyname=colony)

@@ -61,7 +61,7 @@ def test_a_file_reads_back_as_it_was_added(adapter):
     assert found == file
 
 
-def test_number_and_time_are_the_database_s(adapter):
+def test_add_assigns_sequence_number_and_time(adapter):
     then = now().replace(year=2000)
     file = a_file(sequencenr=77, added=then)
     adapter.add_file(file)
@@ -85,7 +85,7 @@ def test_file_ids_are_unique(adapter):
     assert adapter.count_files("other") == 0
 
 
-def test_a_file_is_its_colony_s(adapter):
+def test_lookup_and_removal_by_id_are_scoped_to_colony(adapter):
     added(adapter, fileid="id")
     assert adapter.get_file_by_id("other", "id") is None
     assert adapter.get_file_by_id("c", "absent") is None
@@ -94,7 +94,7 @@ def test_a_file_is_its_colony_s(adapter):
     assert adapter.get_file_by_id("c", "id") is not None
 
 
-def test_files_of_one_name_are_revisions(adapter):
+def test_files_with_same_name_are_revisions(adapter):
     first = added(adapter)
     added(adapter, "other"), added(adapter, label="/b"), added(adapter, colonyname="other")
     second = added(adapter)
@@ -105,7 +105,7 @@ def test_files_of_one_name_are_revisions(adapter):
     assert adapter.get_latest_file_by_name("c", "/", "f") == []
 
 
-def test_numbers_grow_over_colonies_and_are_not_used_again(adapter):
+def test_sequence_numbers_are_global_and_never_reused(adapter):
     first = added(adapter)
     added(adapter, colonyname="other")
     adapter.remove_files_by_colony_name("other")
@@ -115,7 +115,7 @@ def test_numbers_grow_over_colonies_and_are_not_used_again(adapter):
     assert [each.sequencenr for each in adapter.get_files("third")] == [4]
 
 
-def test_numbers_go_on_after_a_restart(tmp_path):
+def test_sequence_numbers_continue_after_restart(tmp_path):
     from velocity import Config
     from velocity.py.colonyos.adapter import ColonyOSAdapter
 
@@ -128,13 +128,13 @@ def test_numbers_go_on_after_a_restart(tmp_path):
         assert [each.sequencenr for each in adapter.get_files("c")] == [2]
 
 
-def test_threads_get_numbers_of_their_own(adapter):
+def test_concurrent_adds_get_distinct_sequence_numbers(adapter):
     run_threads(lambda number: [added(adapter) for _ in range(25)], 8)
     numbers = [each.sequencenr for each in adapter.get_file_by_name("c", "/a", "f")]
     assert numbers == list(range(200, 0, -1))
 
 
-def test_names_and_data_are_those_of_that_very_label(adapter):
+def test_filenames_and_file_data_match_label_exactly(adapter):
     for name in ("b", "a", "b", "ä"):
         last = added(adapter, name)
     added(adapter, "c", "/a/b"), added(adapter, "d", "/ab"), added(adapter, "e", "/a", "other")
@@ -152,7 +152,7 @@ def test_names_and_data_are_those_of_that_very_label(adapter):
     assert adapter.get_file_data_by_label("c", "/none") == []
 
 
-def test_files_are_listed_in_the_order_of_adding(adapter):
+def test_files_are_listed_in_insertion_order(adapter):
     one = added(adapter, "z", "/b")
     two = added(adapter, "a", "/a")
     three = added(adapter, "a", "/b")
@@ -171,7 +171,7 @@ def test_files_are_listed_in_the_order_of_adding(adapter):
     assert adapter.count_files_with_label("c", "/") == adapter.count_files("none") == 0
 
 
-def test_files_are_removed_as_asked(adapter):
+def test_remove_by_id_name_label_and_colony(adapter):
     one = added(adapter, "z", "/b")
     added(adapter, "z", "/b")
     two = added(adapter, "z", "/b/c")
@@ -202,7 +202,7 @@ def test_labels_count_revisions(adapter):
     assert adapter.get_file_label_by_name("other", "/b") is None
 
 
-def test_labels_below_a_label(adapter):
+def test_find_labels_by_path_or_prefix(adapter):
     below = ["/d", "/d!", "/d-e", "/d/a", "/d/a/b", "/d0", "/demo", "/e"]
     for label in reversed(below):
         added(adapter, label=label)
@@ -222,7 +222,7 @@ def test_labels_below_a_label(adapter):
     assert found("/x", False) == []
 
 
-def test_exact_wants_a_file_at_the_label_itself(adapter):
+def test_exact_match_requires_a_file_at_the_label(adapter):
     id = added(adapter, label="/a")
     added(adapter, label="/a/b")
     assert labels(adapter.get_file_labels_by_name("c", "/a", True)) == [("/a", 1), ("/a/b", 1)]
@@ -234,7 +234,7 @@ def test_exact_wants_a_file_at_the_label_itself(adapter):
 @pytest.mark.parametrize(
     "label", ["/a.b", "/a*", "/a|c", "/a\\d", "/a[b]", "/ä\U0010ffff", "/a b\n", "%_"]
 )
-def test_labels_stand_for_themselves(adapter, label):
+def test_special_characters_in_labels_match_literally(adapter, label):
     added(adapter, label=label), added(adapter, label=label + "/b"), added(adapter, label="/axb")
     for exact in (True, False):
         found = labels(adapter.get_file_labels_by_name("c", label, exact))
@@ -261,7 +261,7 @@ def test_files_are_read_by_index(adapter):
     assert (plan["index"], plan["order"]) == (["colony"], "index")
 
 
-def test_what_is_read_is_the_reader_s_own(adapter):
+def test_returned_objects_are_copies(adapter):
     added(adapter, fileid="id")
     found = adapter.get_file_by_id("c", "id")
     found.ref.s3object.object, found.name = "changed", "changed"
@@ -283,7 +283,7 @@ def test_what_is_read_is_the_reader_s_own(adapter):
         {"fileid": 7},
     ],
 )
-def test_wrong_files_are_refused(adapter, wrong):
+def test_invalid_files_are_rejected(adapter, wrong):
     file = a_file()
     for name, value in wrong.items():
         setattr(file, name, value)

@@ -1,4 +1,4 @@
-"""Statistics of functions, counted in the step that closes a process."""
+"""Function statistics, updated in the transaction that closes a process."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def counters(adapter):
     return {each.functionid: each.counter for each in adapter.get_functions("c")}
 
 
-def test_a_call_is_counted_with_the_end_of_its_process(adapter):
+def test_close_updates_statistics_in_the_same_transaction(adapter):
     waits, runs = [], []
     for calls in range(1, 5):
         id = run(adapter)
@@ -43,28 +43,28 @@ def test_a_call_is_counted_with_the_end_of_its_process(adapter):
         assert changed == {"processes": {id}, "functions": {"ef"}}
         waits.append(ended[0][0])
         runs.append(ended[0][1])
-        told = adapter.get_function_by_id("ef")
-        assert told.counter == calls
-        assert (told.minwaittime, told.maxwaittime, told.avgwaittime) == (
+        stats = adapter.get_function_by_id("ef")
+        assert stats.counter == calls
+        assert (stats.minwaittime, stats.maxwaittime, stats.avgwaittime) == (
             min(waits),
             max(waits),
             pytest.approx(sum(waits) / calls),
         )
-        assert (told.minexectime, told.maxexectime, told.avgexectime) == (
+        assert (stats.minexectime, stats.maxexectime, stats.avgexectime) == (
             min(runs),
             max(runs),
             pytest.approx(sum(runs) / calls),
         )
-    adapter.close_successful(id, statistics=True)  # it has ended before
+    adapter.close_successful(id, statistics=True)  # already closed: not counted again
     assert counters(adapter) == {"ef": 4, "eg": 0, "ff": 0, "fg": 0}
 
 
-def test_who_does_not_ask_counts_for_himself(adapter):
+def test_statistics_are_not_updated_by_default(adapter):
     adapter.close_successful(run(adapter))
     assert set(counters(adapter).values()) == {0}
 
 
-def test_functions_and_executors_that_are_not_registered(adapter):
+def test_unregistered_functions_and_executors_are_not_counted(adapter):
     adapter.close_successful(run(adapter, funcname="other"), statistics=True)
     process = add(adapter, funcname="f")
     adapter.assign("unknown", process)
@@ -72,7 +72,7 @@ def test_functions_and_executors_that_are_not_registered(adapter):
     assert set(counters(adapter).values()) == {0}
 
 
-def test_calls_that_end_at_once(adapter):
+def test_concurrent_closes_are_all_counted(adapter):
     made = [run(adapter) for _ in range(40)]
     run_threads(lambda n: [adapter.close_successful(id, statistics=True) for id in made[n::4]], 4)
     assert counters(adapter)["ef"] == 40

@@ -1,4 +1,4 @@
-"""Functions that executors offer, and their statistics."""
+"""Functions that executors register, and their statistics."""
 
 from __future__ import annotations
 
@@ -47,14 +47,14 @@ def test_a_function_reads_back_as_added(adapter):
     assert adapter.get_functions_by_executor_and_name("c", "e", "f") == given
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     given = function("")
     adapter.add_function(given)
     assert len(given.functionid) == 64
     assert adapter.get_function_by_id(given.functionid) == given
 
 
-def test_an_id_is_taken_once(adapter):
+def test_duplicate_id_is_rejected(adapter):
     adapter.add_function(function("1"))
     with pytest.raises(DuplicateKeyError, match="'1'.*already exists"):
         adapter.add_function(function("1", "g", "other", "d"))
@@ -62,7 +62,7 @@ def test_an_id_is_taken_once(adapter):
     assert adapter.get_functions("d") == []
 
 
-def test_of_many_at_once_one_wins(adapter):
+def test_concurrent_duplicate_adds_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_function(function("1", str(number)))
@@ -75,7 +75,7 @@ def test_of_many_at_once_one_wins(adapter):
     assert adapter.get_function_by_id("1").funcname == str(won.index(True))
 
 
-def test_a_name_may_be_there_twice(adapter):
+def test_duplicate_function_names_are_allowed(adapter):
     adapter.add_function(function("2"))
     adapter.add_function(function("1"))
     assert ids(adapter.get_functions_by_executor_name("c", "e")) == ["2", "1"]
@@ -84,7 +84,7 @@ def test_a_name_may_be_there_twice(adapter):
     assert adapter.get_functions("c") == []
 
 
-def test_lists(adapter):
+def test_lists_and_counts_by_colony_and_executor(adapter):
     adapter.add_function(function("3", "a"))
     adapter.add_function(function("1", "b", "other"))
     adapter.add_function(function("2", "c"))
@@ -101,7 +101,7 @@ def test_lists(adapter):
     assert adapter.count_functions_by_colony_name("e") == 0
 
 
-def test_statistics_of_every_match(adapter):
+def test_update_stats_updates_every_matching_function(adapter):
     adapter.add_function(function("1", description="kept", args=ARGS))
     adapter.add_function(function("2", counter=99))
     others = [function("3", "g"), function("4", executorname="o"), function("5", colonyname="d")]
@@ -129,20 +129,20 @@ def test_statistics_of_every_match(adapter):
     adapter.update_function_stats("c", "e", "nothing", 5, 1, 2, 3, 4, 5, 6)
 
 
-def test_updating_replaces_the_whole(adapter):
+def test_update_replaces_all_fields(adapter):
     adapter.add_function(function("1", description="old", args=ARGS, counter=3))
     adapter.add_function(function("2"))
     new = Function("1", "e2", "perl", "c", "g", avgexectime=2.0)
     adapter.update_function(new)
     assert adapter.get_function_by_id("1") == new
-    assert ids(adapter.get_functions("c")) == ["1", "2"]  # it keeps its place
+    assert ids(adapter.get_functions("c")) == ["1", "2"]  # it keeps its position
     for id in ("3", "", "x" * 3000):
         with pytest.raises(NotFoundError, match="no function"):
             adapter.update_function(function(id))
     assert adapter.get_functions("c") == [new, function("2")]
 
 
-def test_removing(adapter):
+def test_remove_methods_delete_only_matching_records(adapter):
     for id, name, executor, colony in [
         ("1", "f", "e", "c"),
         ("2", "f", "e", "c"),
@@ -167,7 +167,7 @@ def test_removing(adapter):
     assert adapter.get_functions("z") == adapter.get_functions("c") == []
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     adapter.add_function(function("1"))
     for id in ("2", "", "x" * 3000):
         assert adapter.get_function_by_id(id) is None
@@ -180,7 +180,7 @@ def test_what_is_absent(adapter):
     assert adapter.get_functions("c") == [function("1")]
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = function("1", args=[FunctionArg("n", "int")])
     adapter.add_function(given)
     given.args[0].name = "changed"
@@ -192,7 +192,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "f", 5, Function])
-def test_what_is_no_function_is_refused(adapter, bad):
+def test_non_function_is_rejected(adapter, bad):
     for method in (adapter.add_function, adapter.update_function):
         with pytest.raises(SchemaError, match="function"):
             method(bad)
@@ -223,7 +223,7 @@ def test_what_is_no_function_is_refused(adapter, bad):
         *(("args", bad) for bad in (None, "n", [None], ["n"], [{"name": "n"}])),
     ],
 )
-def test_fields_are_of_their_types(adapter, field, bad):
+def test_wrong_field_types_are_rejected(adapter, field, bad):
     adapter.add_function(function("1"))
     with pytest.raises(SchemaError):
         adapter.add_function(dataclasses.replace(function("2"), **{field: bad}))
@@ -233,7 +233,7 @@ def test_fields_are_of_their_types(adapter, field, bad):
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_strings(adapter, bad):
+def test_arguments_must_be_strings(adapter, bad):
     adapter.add_function(function("1"))
     one = (
         adapter.get_function_by_id,

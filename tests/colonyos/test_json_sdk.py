@@ -1,4 +1,5 @@
-"""Bodies as the Python SDK (pycolonies 1.0.25) sends them, and as its models want them back."""
+"""JSON compatibility with the requests and response models of the Python SDK (pycolonies
+1.0.25)."""
 
 from __future__ import annotations
 
@@ -54,13 +55,13 @@ FREE_SPEC = FunctionSpec(
 
 
 @pytest.mark.parametrize("text, spec", [(NAMED, NAMED_SPEC), (FREE, FREE_SPEC)])
-def test_function_specifications_that_it_sends(text, spec):
+def test_parses_sdk_function_specs(text, spec):
     read = FunctionSpec.from_json(text)
     assert read == FunctionSpec.from_dict(json.loads(text)) == spec
     assert read.fs == Filesystem() and FunctionSpec.from_json(read.to_json()) == read
 
 
-def test_workflows_and_crons_that_it_sends():
+def test_parses_sdk_workflows_and_crons():
     text = f'{{"colonyname": "dev", "functionspecs": [{NAMED}, {FREE}]}}'
     workflow = WorkflowSpec("dev", [NAMED_SPEC, FREE_SPEC])
     assert WorkflowSpec.from_json(text) == workflow
@@ -68,7 +69,7 @@ def test_workflows_and_crons_that_it_sends():
         "name": "c",
         "colonyname": "dev",
         "interval": -1,
-        "waitforprevprocessgrap": True,  # its spelling
+        "waitforprevprocessgrap": True,  # the SDK's spelling
         "cronexpression": "0/1 * * * * *",
         "workflowspec": text,
     }
@@ -79,7 +80,7 @@ def test_workflows_and_crons_that_it_sends():
     assert WorkflowSpec.from_json(cron.workflowspec) == workflow
 
 
-def test_files_that_it_sends():
+def test_parses_sdk_files():
     sent = (
         '{"fileid": "", "colonyname": "dev", "label": "/data", "name": "a.txt", "size": 3, "sequencenr": 1, '
         '"checksum": "ab", "checksumalg": "SHA256", "ref": {"protocol": "s3", "s3object": {"server": "s", '
@@ -91,13 +92,13 @@ def test_files_that_it_sends():
     assert file.to_dict() == json.loads(sent) | {"added": "0001-01-01T00:00:00Z"}
 
 
-def test_attributes_that_it_sends():
+def test_parses_sdk_attributes():
     sent = {"key": "k", "value": "v", "targetid": "p", "attributetype": 1}
     assert Attribute.from_dict(sent) == Attribute(targetid="p", attributetype=1, key="k", value="v")
 
 
-def test_what_it_wants_of_a_process():
-    """Its models take no null for these keys, and none may be missing."""
+def test_process_json_matches_sdk_model():
+    """The SDK's models require these keys and do not accept null for them."""
     process = a_process(args=["a"], env={"A": "1"})
     written = process.to_dict()
     texts = ("processid", "initiatorid", "initiatorname", "assignedexecutorid", "processgraphid",
@@ -113,7 +114,7 @@ def test_what_it_wants_of_a_process():
     assert Process.from_json(json.dumps(written)) == process
 
 
-def test_what_it_wants_of_a_graph():
+def test_graph_json_matches_sdk_model():
     graph = ProcessGraph.create("dev")
     graph.add_root("p")
     graph.nodes, graph.edges = [GraphNode("p")], [Edge("e", "p", "q", True)]
@@ -132,7 +133,7 @@ def test_what_it_wants_of_a_graph():
 
 
 def test_allocations_without_projects_stay_null(adapter):
-    """What a Go program sends that has set none, and what it gets back."""
+    """A Go client that sets no projects sends null, and gets null back."""
     sent = {
         "executorid": "e",
         "executorname": "e",

@@ -1,4 +1,4 @@
-"""The types' JSON: which keys there are, what is left out, and that all comes back as it was."""
+"""JSON serialization of the types: keys, omitted values and round trips."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def empty(kind):
 
 
 def example(kind, depth=3):
-    """A value of the kind with something in every field."""
+    """A value of the given kind with every field populated."""
     if kind[0] == "*":
         return [example(kind[1:], depth)]
     if kind[0] == "%":
@@ -52,7 +52,7 @@ def example(kind, depth=3):
 
 
 def full(name, depth=3):
-    """An object with something in every field, to a depth: one type holds itself."""
+    """An object with every field populated. The depth is limited because one type is recursive."""
     made = BY_NAME[name]()
     for key, kind, _ in fields_of(name):
         if depth > 0 or kind.strip("*%") not in BY_NAME:
@@ -60,12 +60,12 @@ def full(name, depth=3):
     return made
 
 
-def test_the_types_are_those_of_the_specification():
+def test_types_match_the_specification():
     assert set(BY_NAME) == set(FIELDS)
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_attributes_are_the_keys_in_order_and_empty_by_default(name):
+def test_fields_match_json_keys_in_order_and_default_to_empty(name):
     fields = fields_of(name)
     made = BY_NAME[name]()
     assert [each.name for each in dataclasses.fields(made)] == [
@@ -74,7 +74,7 @@ def test_attributes_are_the_keys_in_order_and_empty_by_default(name):
     for key, kind, optional in fields:
         value = getattr(made, attribute_of(key))
         if optional and kind in BY_NAME:
-            assert value is None  # left out, and may hold itself
+            assert value is None  # omitted, and the type may be recursive
         elif name == "BlueprintDefinition" and key == "kind":
             assert value == "BlueprintDefinition"
         else:
@@ -82,7 +82,7 @@ def test_attributes_are_the_keys_in_order_and_empty_by_default(name):
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_empty_optional_keys_are_left_out_and_all_others_written(name):
+def test_only_empty_optional_keys_are_omitted(name):
     written = BY_NAME[name]().to_dict()
     assert set(written) == {key for key, _, optional in fields_of(name) if not optional}
     assert json.loads(BY_NAME[name]().to_json()) == written
@@ -93,7 +93,7 @@ def test_empty_optional_keys_are_left_out_and_all_others_written(name):
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_missing_and_null_keys_are_the_default_and_unknown_ones_are_nothing(name):
+def test_missing_and_null_keys_use_defaults_and_unknown_keys_are_ignored(name):
     cls = BY_NAME[name]
     nulls = {key: None for key, _, _ in fields_of(name)}
     for read in (
@@ -109,7 +109,7 @@ def test_missing_and_null_keys_are_the_default_and_unknown_ones_are_nothing(name
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_nothing_is_shared(name):
+def test_objects_share_no_mutable_state(name):
     made = full(name)
     before = copy.deepcopy(made)
     written = made.to_dict()
@@ -135,9 +135,9 @@ def scramble(value):
 
 
 @pytest.mark.parametrize("cls", TYPES, ids=lambda each: each.__name__)
-@settings(max_examples=12)  # of nested values in every field
+@settings(max_examples=12)  # each example has nested values in every field
 @given(data=st.data())
-def test_what_is_written_is_read_back(cls, data):
+def test_serialization_round_trip(cls, data):
     made = data.draw(objects(cls))
     written, text = made.to_dict(), made.to_json()
     assert json.loads(text) == json.loads(json.dumps(written, allow_nan=False)) == written
@@ -148,18 +148,18 @@ def test_what_is_written_is_read_back(cls, data):
 
 
 @given(ANYTHING)
-def test_free_form_values_come_back_as_they_were(value):
+def test_free_form_values_round_trip(value):
     spec = FunctionSpec(args=[value], kwargs={"k": value})
     for read in (FunctionSpec.from_json(spec.to_json()), FunctionSpec.from_dict(spec.to_dict())):
-        assert repr(read) == repr(spec)  # 1, 1.0 and True are told apart
+        assert repr(read) == repr(spec)  # repr distinguishes 1, 1.0 and True
 
 
-def test_integers_of_any_size_and_lone_surrogates():
+def test_big_integers_and_lone_surrogates_round_trip():
     spec = FunctionSpec(args=[10**30, -(2**64)], label="\ud800")
     assert FunctionSpec.from_json(spec.to_json()) == spec
 
 
-def test_input_and_output_are_in_and_out():
+def test_input_and_output_use_json_keys_in_and_out():
     process = Process(input=[1], output=[{"a": "b"}])
     written = process.to_dict()
     assert (written["in"], written["out"]) == ([1], [{"a": "b"}])
@@ -181,7 +181,7 @@ def test_optional_values_that_are_not_empty_are_written():
     assert SchemaProperty.from_json('{"items": {"items": {"type": "x"}}}').items.items.type == "x"
 
 
-def test_tuples_are_lists_and_none_is_the_default():
+def test_tuples_become_lists_and_none_becomes_default():
     spec = FunctionSpec(
         args=(1, (2,)), kwargs=None, fs=None, conditions=Conditions(executornames=None, gpu=None)
     )
@@ -190,7 +190,7 @@ def test_tuples_are_lists_and_none_is_the_default():
         assert read.conditions.executornames == []
 
 
-def test_numbers_without_a_fraction_may_stand_for_floats():
+def test_float_fields_accept_integers():
     place = colonyos.Location.from_json('{"long": 18, "lat": -1.5}')
     assert repr(place.long) == "18.0" and place.lat == -1.5
     assert colonyos.Location(long=18).to_json() == place.to_json().replace("-1.5", "0.0")
@@ -199,7 +199,7 @@ def test_numbers_without_a_fraction_may_stand_for_floats():
 def test_a_subclass_has_its_own_fields():
     @dataclasses.dataclass
     class Member(User):
-        """A user of the tests."""
+        """A subclass with an extra field."""
 
         badge: int = 0
 
@@ -209,10 +209,10 @@ def test_a_subclass_has_its_own_fields():
     assert made.to_dict()["badge"] == 3 and "badge" not in User().to_dict()
 
 
-def test_a_bound_method_from_before_the_first_use_works():
+def test_method_bound_before_first_use_works():
     @dataclasses.dataclass
     class Fresh(User):
-        """A type that nobody has written yet."""
+        """A type that has never been serialized."""
 
     write = Fresh(name="a").to_json
     assert write() == write() and json.loads(write())["name"] == "a"
@@ -228,7 +228,7 @@ def test_a_bound_method_from_before_the_first_use_works():
         ("9999-12-31T23:59:59.999999Z", datetime(9999, 12, 31, 23, 59, 59, 999_999)),
     ],
 )
-def test_times_are_written_in_utc_with_the_digits_they_need(text, time):
+def test_times_are_written_in_utc_without_trailing_zeros(text, time):
     time = time.replace(tzinfo=timezone.utc)
     assert Process(starttime=time).to_dict()["starttime"] == text
     assert json.loads(Process(starttime=time).to_json())["starttime"] == text
@@ -256,7 +256,7 @@ def test_times_are_read_with_any_offset_and_nine_digits(text, time):
     assert read == time.replace(tzinfo=timezone.utc) and read.tzinfo is timezone.utc
 
 
-def test_datetimes_are_read_as_they_are():
+def test_from_dict_accepts_datetimes():
     time = datetime(2026, 1, 1, 12, tzinfo=timezone(timedelta(hours=2)))
     assert (
         Process.from_dict({"starttime": time}).starttime.isoformat() == "2026-01-01T10:00:00+00:00"

@@ -1,4 +1,4 @@
-"""Locations: unique by name in their colony; ids that need not be."""
+"""Locations: names are unique within a colony; ids need not be unique."""
 
 from __future__ import annotations
 
@@ -27,33 +27,33 @@ def test_a_location_reads_back_as_added(adapter):
     assert adapter.get_locations_by_colony_name("c") == [given]
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     given = location("home")
     adapter.add_location(given)
     assert len(given.locationid) == 64
     assert adapter.get_location_by_id(given.locationid) == given
 
 
-def test_whole_numbers_are_floats(adapter):
+def test_integer_coordinates_become_floats(adapter):
     adapter.add_location(location("home", locationid="1", long=22, lat=-65))
     read = adapter.get_location_by_id("1")
     assert (read.long, read.lat) == (22.0, -65.0)
     assert type(read.long) is type(read.lat) is float
 
 
-def test_a_name_is_taken_in_its_colony_only(adapter):
+def test_name_is_unique_per_colony(adapter):
     adapter.add_location(location("home", locationid="1"))
-    refused = location("home")
+    rejected = location("home")
     with pytest.raises(DuplicateKeyError, match="'home'.*'c'.*already exists"):
-        adapter.add_location(refused)
-    assert refused.locationid == ""
+        adapter.add_location(rejected)
+    assert rejected.locationid == ""
     adapter.add_location(location("home", "d"))
     adapter.add_location(location("Home"))
     assert names(adapter) == ["home", "Home"]
     assert adapter.get_location_by_name("c", "home").locationid == "1"
 
 
-def test_of_many_at_once_one_wins(adapter):
+def test_concurrent_duplicate_adds_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_location(location("home", locationid=str(number)))
@@ -66,7 +66,7 @@ def test_of_many_at_once_one_wins(adapter):
     assert adapter.get_location_by_name("c", "home").locationid == str(won.index(True))
 
 
-def test_an_id_that_several_have(adapter):
+def test_lookup_by_shared_id_returns_oldest(adapter):
     for colony, name in [("d", "b"), ("c", "a"), ("c", "z")]:
         adapter.add_location(location(name, colony, locationid="same"))
     adapter.add_location(location("other"))
@@ -77,7 +77,7 @@ def test_an_id_that_several_have(adapter):
     assert names(adapter, "d") == []
 
 
-def test_lists_are_in_the_order_of_adding(adapter):
+def test_lists_are_in_insertion_order(adapter):
     for name in ("z", "a", "m"):
         adapter.add_location(location(name))
         adapter.add_location(location(name, "d"))
@@ -88,7 +88,7 @@ def test_lists_are_in_the_order_of_adding(adapter):
     assert names(adapter, "d") == ["z", "a", "m"]
 
 
-def test_removing(adapter):
+def test_remove_methods_delete_only_matching_records(adapter):
     for name in ("a", "b", "c"):
         adapter.add_location(location(name, locationid=name))
         adapter.add_location(location(name, "d", locationid=f"d{name}"))
@@ -100,7 +100,7 @@ def test_removing(adapter):
     assert names(adapter, "d") == ["a", "b", "c"]
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     adapter.add_location(location("home", locationid="1"))
     for id in ("2", "", "x" * 3000):
         assert adapter.get_location_by_id(id) is None
@@ -113,7 +113,7 @@ def test_what_is_absent(adapter):
     assert names(adapter) == ["home"]
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = location("home", locationid="1")
     adapter.add_location(given)
     given.name = "changed"
@@ -123,7 +123,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "home", 5, Location])
-def test_what_is_no_location_is_refused(adapter, bad):
+def test_non_location_is_rejected(adapter, bad):
     with pytest.raises(SchemaError, match="location"):
         adapter.add_location(bad)
 
@@ -139,14 +139,14 @@ def test_what_is_no_location_is_refused(adapter, bad):
         *((field, bad) for field in ("long", "lat") for bad in (None, "5", True, [1.0])),
     ],
 )
-def test_fields_are_of_their_types(adapter, field, bad):
+def test_wrong_field_types_are_rejected(adapter, field, bad):
     with pytest.raises(SchemaError, match=field):
         adapter.add_location(dataclasses.replace(location("home"), **{field: bad}))
     assert names(adapter) == []
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_strings(adapter, bad):
+def test_arguments_must_be_strings(adapter, bad):
     adapter.add_location(location("home", locationid="1"))
     for method in (adapter.get_location_by_name, adapter.remove_location_by_name):
         for arguments in [(bad, "home"), ("c", bad)]:

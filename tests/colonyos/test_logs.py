@@ -1,4 +1,4 @@
-"""Logs: lines by process, by executor, by text."""
+"""Logs: reading lines by process and by executor, and searching them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_line_reads_back_as_it_was_added(adapter):
     assert adapter.get_logs_by_executor("executor", 10) == [line]
 
 
-def test_the_process_may_be_absent_or_empty(adapter):
+def test_process_id_may_be_unknown_or_empty(adapter):
     add(adapter, "no process", process="")
     add(adapter, "a process", process="p")
     assert texts(adapter.get_logs_by_process_id("", 10)) == ["no process"]
@@ -48,7 +48,7 @@ def test_the_process_may_be_absent_or_empty(adapter):
     ],
     ids=["process", "executor"],
 )
-def test_lines_come_by_timestamp_then_in_the_order_of_adding(adapter, read):
+def test_lines_are_sorted_by_timestamp_then_insertion_order(adapter, read):
     for msg, timestamp in [("c", 3), ("a", 1), ("b2", 2), ("b1", 2), ("z", -5)]:
         add(adapter, msg, timestamp)
     add(adapter, "another's", 0, process="other", executor="other")
@@ -67,7 +67,7 @@ def test_lines_come_by_timestamp_then_in_the_order_of_adding(adapter, read):
     ],
     ids=["process", "executor"],
 )
-def test_since_is_strict(adapter, read):
+def test_since_is_exclusive(adapter, read):
     for timestamp in (5, 1, 3, 3, 2):
         add(adapter, f"{timestamp}", timestamp)
     add(adapter, "another's", 9, process="other", executor="other")
@@ -87,7 +87,7 @@ def test_since_is_strict(adapter, read):
     ],
     ids=["process", "executor"],
 )
-def test_the_latest_come_oldest_first(adapter, read):
+def test_latest_lines_are_returned_oldest_first(adapter, read):
     for msg, timestamp in [("c", 3), ("a", 1), ("b1", 2), ("b2", 2)]:
         add(adapter, msg, timestamp)
     add(adapter, "another's", 9, process="other", executor="other")
@@ -99,7 +99,7 @@ def test_the_latest_come_oldest_first(adapter, read):
         read(adapter, -1)
 
 
-def test_an_executor_s_lines_are_those_of_any_colony(adapter):
+def test_executor_logs_span_colonies_by_default(adapter):
     add(adapter, "1", 1, colony="c")
     add(adapter, "2", 2, colony="other")
     assert texts(adapter.get_logs_by_executor("e", 10)) == ["1", "2"]
@@ -115,7 +115,7 @@ def test_lines_are_counted_and_removed_by_colony(adapter):
     assert [adapter.count_logs(name) for name in ("c", "other")] == [0, 2]
 
 
-def test_lines_are_removed_by_process_and_altogether(adapter):
+def test_remove_by_process_and_remove_all(adapter):
     for number in range(5):
         add(adapter, f"{number}", number, process="p" if number < 3 else "q")
     adapter.remove_logs_by_process_id("p")
@@ -125,7 +125,7 @@ def test_lines_are_removed_by_process_and_altogether(adapter):
     assert adapter.get_logs_by_executor("e", 10) == []
 
 
-def test_a_search_finds_the_text_as_it_stands(adapter):
+def test_search_matches_text_literally(adapter):
     for msg in (
         "50% of it",
         "50 of it",
@@ -154,7 +154,7 @@ def test_a_search_finds_the_text_as_it_stands(adapter):
     assert len(found("")) == 9
 
 
-def test_a_search_is_capped_and_in_the_order_of_adding(adapter):
+def test_search_is_limited_and_in_insertion_order(adapter):
     ago = now() - timedelta(hours=1)
     add(adapter, "1", 9)
     add(adapter, "2", 5, added=ago)
@@ -166,7 +166,7 @@ def test_a_search_is_capped_and_in_the_order_of_adding(adapter):
         adapter.search_logs("c", "", 1, -1)
 
 
-def test_a_search_goes_back_so_many_days(adapter):
+def test_search_covers_the_given_number_of_days(adapter):
     for days in (0.9, 1.1, 6.9, 7.1, 400):
         add(adapter, f"{days}", 5, added=now() - timedelta(days=days))
     add(adapter, "now")
@@ -195,7 +195,7 @@ def test_lines_are_read_by_index(adapter, field):
             assert plan["documents_examined"] <= 4
 
 
-def test_a_search_looks_at_the_days_asked_for_only(adapter):
+def test_search_examines_only_the_requested_days(adapter):
     for number in range(500):
         add(adapter, "m", added=now() - timedelta(days=number), colony=f"{number % 2}")
     wanted = {
@@ -224,26 +224,26 @@ def test_a_search_looks_at_the_days_asked_for_only(adapter):
         {"added": 5},
     ],
 )
-def test_wrong_lines_are_refused(adapter, wrong):
+def test_invalid_lines_are_rejected(adapter, wrong):
     with pytest.raises(SchemaError):
         add(adapter, **{"msg": "m", **wrong})
     assert len(adapter._data.logs) == 0
 
 
-def test_an_added_time_of_any_zone_is_taken(adapter):
+def test_added_time_accepts_any_time_zone(adapter):
     zone = timezone(timedelta(hours=5))
     add(adapter, "m", added=datetime.now(zone) - timedelta(hours=23))
     assert texts(adapter.search_logs("c", "m", 1, 1)) == ["m"]
 
 
-def test_threads_write_lines_without_losing_any(adapter):
+def test_concurrent_adds_lose_no_lines(adapter):
     run_threads(lambda number: [add(adapter, f"{number}:{n:02}", n) for n in range(50)], 8)
     lines = adapter.get_logs_by_process_id("p", 1000)
     assert len(lines) == 400
     assert [each.timestamp for each in lines] == sorted(each.timestamp for each in lines)
 
 
-def test_executors_of_one_name_in_several_colonies(adapter):
+def test_executor_logs_can_be_filtered_by_colony(adapter):
     for number in range(6):
         add(adapter, f"{'cd'[number % 2]}{number}", number, colony="cd"[number % 2])
     assert len(adapter.get_logs_by_executor("e", 10)) == 6

@@ -1,4 +1,4 @@
-"""Amounts of processors and memory: text to numbers and back."""
+"""Parsing and formatting of CPU and memory amounts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_millicores(text, amount):
 
 @pytest.mark.parametrize("text", ["m", "xm", "-5m", "+5m", "1.5m", " 5m", "5 m", "1_0m", "٥m", "9223372036854775808m",
                                   "9" * 5000 + "m"])  # fmt: skip
-def test_what_is_no_number_of_millicores(text):
+def test_invalid_millicores_are_rejected(text):
     with pytest.raises(SchemaError, match="^conditions.cpu: .*(millicores|most)"):
         millicores(text, "conditions.cpu")
 
@@ -44,19 +44,19 @@ def test_sizes_in_every_unit_and_case(unit, count):
     (" 10Gi", "whole number"), ("10Gi\n", "whole number"), ("٣Gi", "whole number"), (" ", "whole number"),
     ("8388608Ti", "the most is 9223372036854775807"), ("9" * 5000 + "K", "the most is"),
 ])  # fmt: skip
-def test_what_is_no_size(text, why):
+def test_invalid_sizes_are_rejected(text, why):
     with pytest.raises(SchemaError, match=f"^storage: .*{why}"):
         size_bytes(text, "storage")
 
 
-def test_the_edges_of_sizes():
+def test_size_boundary_values():
     assert size_bytes("") == 0
     assert size_bytes("8388607Ti") == 8388607 * 2**40
     assert size_bytes("0" * 100 + "1Ki") == 1024
 
 
 @pytest.mark.parametrize("value", [None, 5, 1.5, b"5m", ["5m"]])
-def test_only_text_is_an_amount(value):
+def test_amounts_must_be_strings(value):
     for read in (millicores, size_bytes):
         with pytest.raises(SchemaError, match="wants text"):
             read(value)
@@ -79,6 +79,6 @@ def test_sizes_are_read_back_in_mebibytes(given_text, normal):
     assert size_text(size_bytes(normal)) == normal
 
 
-def test_millicores_are_read_back_as_such():
+def test_millicores_round_trip():
     assert millicores_text(millicores("")) == "0m"
     assert millicores_text(millicores("1500m")) == "1500m"

@@ -1,4 +1,4 @@
-"""Retention: what has done its work and is old goes, all else stays."""
+"""Retention removes old logs and old successful records, and keeps everything else."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def add_attribute(adapter, target, state=WAITING, key="extra"):
 
 
 def age(adapter, hours, *collections):
-    """Make what is there look as if it had come so many hours earlier."""
+    """Backdate all documents in the collections by the given number of hours."""
     for name in collections:
         collection = adapter._db[name]
         field = "submissiontime" if name in ("processes", "processgraphs") else "added"
@@ -67,7 +67,7 @@ def age(adapter, hours, *collections):
             collection.update(document.id, {field: document[field] - timedelta(hours=hours)})
 
 
-def test_successful_processes_go_with_their_attributes(adapter):
+def test_successful_processes_are_removed_with_their_attributes(adapter):
     ids = {
         state: add_process(adapter, state)
         for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
@@ -80,7 +80,7 @@ def test_successful_processes_go_with_their_attributes(adapter):
         assert len(adapter.get_attributes(ids[state])) == 1
 
 
-def test_all_goes_in_one_step(adapter):
+def test_retention_is_one_transaction(adapter):
     process, graph = add_process(adapter, SUCCESS), add_graph(adapter, SUCCESS)
     attribute = add_attribute(adapter, process)
     for number in range(5):
@@ -91,7 +91,7 @@ def test_all_goes_in_one_step(adapter):
     assert len(changed["attributes"]) == 2 and attribute in changed["attributes"]
 
 
-def test_only_what_is_older_goes(adapter):
+def test_only_records_older_than_period_are_removed(adapter):
     old = add_process(adapter, SUCCESS)
     age(adapter, 2, "processes", "attributes")
     new = add_process(adapter, SUCCESS)
@@ -102,14 +102,14 @@ def test_only_what_is_older_goes(adapter):
     assert adapter.get_attributes(old) == [] and len(adapter.get_attributes(new)) == 1
 
 
-def test_an_old_process_takes_its_young_attributes_along(adapter):
+def test_old_process_is_removed_with_its_recent_attributes(adapter):
     id = add_process(adapter, SUCCESS)
     age(adapter, 2, "processes")
     adapter.apply_retention_policy(HOUR)
     assert adapter.get_process_by_id(id) is None and adapter.get_attributes(id) == []
 
 
-def test_old_attributes_of_a_young_successful_process_go_alone(adapter):
+def test_old_attributes_of_recent_successful_process_are_removed(adapter):
     id = add_process(adapter, SUCCESS)
     age(adapter, 2, "attributes")
     add_attribute(adapter, id)
@@ -118,7 +118,7 @@ def test_old_attributes_of_a_young_successful_process_go_alone(adapter):
     assert [each.key for each in adapter.get_attributes(id)] == ["extra"]
 
 
-def test_an_attribute_added_later_counts_by_its_own_state(adapter):
+def test_attribute_added_later_is_retained_by_its_own_state(adapter):
     process = add_process(adapter, SUCCESS)
     waiting = add_attribute(adapter, process, WAITING, "waiting")
     success = add_attribute(adapter, "nobody", SUCCESS, "success")
@@ -129,7 +129,7 @@ def test_an_attribute_added_later_counts_by_its_own_state(adapter):
     assert left == {waiting, failed} and success not in left
 
 
-def test_successful_graphs_go(adapter):
+def test_only_old_successful_graphs_are_removed(adapter):
     ids = {
         state: add_graph(adapter, state) for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED)
     }
@@ -141,7 +141,7 @@ def test_successful_graphs_go(adapter):
     assert adapter.get_process_graph_by_id(young) is not None
 
 
-def test_logs_go_by_the_time_of_adding_whatever_they_are_of(adapter):
+def test_logs_are_removed_by_age_regardless_of_process_state(adapter):
     failed = add_process(adapter, FAILED)
     for colony in ("", "a", "b", "z"):
         for hours in (3, 2, 0):
@@ -177,14 +177,14 @@ def test_old_logs_are_found_by_index(adapter):
     assert plan["documents_examined"] <= 2
 
 
-def test_files_stay(adapter):
+def test_files_are_kept(adapter):
     adapter.add_file(File(fileid="id", colonyname="c", label="/a", name="f"))
     age(adapter, 1000, "files")
     adapter.apply_retention_policy(0)
     assert adapter.get_file_by_id("c", "id") is not None
 
 
-def test_a_period_longer_than_time_removes_nothing(adapter):
+def test_huge_period_removes_nothing(adapter):
     add_process(adapter, SUCCESS)
     adapter.add_log("p", "c", "e", 0, "m")
     adapter.apply_retention_policy(10**20)
@@ -192,14 +192,14 @@ def test_a_period_longer_than_time_removes_nothing(adapter):
 
 
 @pytest.mark.parametrize("period", [-1, None, "1", 1.5, True])
-def test_wrong_periods_are_refused(adapter, period):
+def test_invalid_periods_are_rejected(adapter, period):
     adapter.add_log("p", "c", "e", 0, "m")
     with pytest.raises((QueryError, SchemaError)):
         adapter.apply_retention_policy(period)
     assert adapter.count_logs("c") == 1
 
 
-def test_a_workflow_that_goes_on_keeps_what_it_has_done(adapter):
+def test_running_workflow_can_finish_after_retention(adapter):
     conditions = Conditions(colonyname="c", executortype="t")
     adapter.add_executor(
         Executor(executorid="e", executorname="e", executortype="t", colonyname="c")

@@ -1,4 +1,4 @@
-"""The server's id, drop, and the locks that are not needed."""
+"""The server id, drop, and the no-op lock methods."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from velocity.py.colonyos import Colony, File, User
 from velocity.py.colonyos.storage.collections import LAYOUTS
 
 
-def test_no_server_id_was_set(adapter):
+def test_get_server_id_raises_if_unset(adapter):
     with pytest.raises(NotFoundError, match="server id"):
         adapter.get_server_id()
 
@@ -25,7 +25,7 @@ def test_the_first_server_id_is_set_once(adapter):
     assert adapter.get_server_id() == "first"
 
 
-def test_the_server_id_is_replaced_by_who_knows_it(adapter):
+def test_replacing_server_id_requires_the_old_id(adapter):
     adapter.set_server_id("unknown", "new")
     with pytest.raises(NotFoundError):
         adapter.get_server_id()
@@ -36,7 +36,7 @@ def test_the_server_id_is_replaced_by_who_knows_it(adapter):
     assert adapter.get_server_id() == "new"
 
 
-def test_of_many_first_server_ids_one_is_set(adapter):
+def test_concurrent_initial_server_ids_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.set_server_id("", str(number))
@@ -50,7 +50,7 @@ def test_of_many_first_server_ids_one_is_set(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"id", "\ud800"], ids=repr)
-def test_a_server_id_is_a_string(adapter, bad):
+def test_server_id_must_be_a_string(adapter, bad):
     adapter.set_server_id("", "first")
     for ids in [(bad, "new"), ("first", bad), ("", bad)]:
         with pytest.raises(SchemaError):
@@ -58,7 +58,7 @@ def test_a_server_id_is_a_string(adapter, bad):
     assert adapter.get_server_id() == "first"
 
 
-def test_drop_leaves_it_empty_and_usable(adapter):
+def test_drop_leaves_database_empty_and_usable(adapter):
     adapter.set_server_id("", "first")
     adapter.add_colony(Colony(name="c"))
     adapter.add_user(User(name="u", colonyname="c"))
@@ -73,7 +73,7 @@ def test_drop_leaves_it_empty_and_usable(adapter):
     assert adapter.count_colonies() == adapter.count_users() == 1
 
 
-def test_drop_is_one_step(adapter):
+def test_drop_is_one_transaction(adapter):
     adapter.set_server_id("", "first")
     fill_colony(adapter, "c", each=5)
     changed = changes_of_one_step(adapter, adapter.drop)
@@ -81,7 +81,7 @@ def test_drop_is_one_step(adapter):
     assert changed["security"] == {"server"}
 
 
-def test_drop_gives_no_number_twice(adapter):
+def test_drop_does_not_reuse_sequence_numbers(adapter):
     adapter.add_file(File(colonyname="c", label="/a", name="f"))
     (before,) = adapter.get_file_by_name("c", "/a", "f")
     adapter.drop()
@@ -90,10 +90,10 @@ def test_drop_gives_no_number_twice(adapter):
     assert after.sequencenr > before.sequencenr
 
 
-def test_locks_and_is_enabled(adapter):
+def test_lock_and_unlock_do_nothing_and_is_enabled_is_true(adapter):
     assert adapter.is_enabled() is True
     assert adapter.lock(1000) is None
     assert adapter.unlock() is None
-    adapter.unlock()  # without a lock, too
+    adapter.unlock()  # allowed without a lock
     adapter.lock(0)
-    adapter.lock(0)  # nobody waits for it
+    adapter.lock(0)  # does not block

@@ -1,4 +1,4 @@
-"""Sequence: the numbers of a database, each once and in order."""
+"""Sequence: unique, increasing numbers for a database."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from velocity.py.colonyos.storage.sequence import Sequence
 
 @pytest.fixture
 def opened():
-    """A database, and what opens a sequence of it anew, as after a restart."""
+    """A function that opens a new Sequence on the same database, as a restart does."""
     with VelocityDB(Config(storage_mode="memory-only")) as db:
         counters = db.create_collection("counters")
         yield lambda: Sequence(db, counters)
@@ -26,6 +26,6 @@ def test_threads_get_each_number_once_and_in_order(opened, monkeypatch):
     assert sorted(sum(found, [])) == list(range(1, 5 * sequence.READY + 1))
 
 
-def test_after_a_restart_they_go_on_behind_the_block(opened):
+def test_restart_continues_after_reserved_block(opened):
     first = opened().next()
     assert (first, opened().next()) == (1, sequence.BLOCK + 1)

@@ -1,7 +1,7 @@
-"""The signatures of the adapter and of the types' methods: what programs call stays callable.
+"""Signatures of the public methods of the adapter and the types, which must stay compatible.
 
-Each entry of a table is a method as its interface states it: names, order and defaults of the
-parameters; what is returned, None unless it says so. What is set in goes on the line above.
+Each table entry gives a method's parameter names, order and defaults, and its return type (None if
+omitted). An indented line continues the previous line.
 """
 
 from __future__ import annotations
@@ -200,7 +200,7 @@ get_blueprint_history(blueprint_id, limit) -> list[BlueprintHistory]
 get_blueprint_history_by_generation(blueprint_id, generation) -> BlueprintHistory | None
 remove_blueprint_history(blueprint_id)
 """,
-    "what the go adapter had besides": """
+    "additional methods of the Go adapter": """
 assign_process(colony_name, executor_id, cpu=2**63-1, memory=2**63-1, storage=2**63-1) -> Process
     | None
 is_enabled() -> bool; lock(timeout); unlock(); get_users() -> list[User]; count_users() -> int
@@ -225,7 +225,7 @@ count_snapshots_by_colony_name(colony_name) -> int
 """,
 }
 
-# Steps of several documents, which a server would otherwise make one by one.
+# Multi-document operations that a server would otherwise perform as separate calls.
 SERVER_STEPS = """
 add_workflow(colony_name, workflowspec, initiatorid="", initiatorname="", *, input=None) ->
     ProcessGraph
@@ -266,14 +266,14 @@ BlueprintHistory.create(blueprint, changedby, changetype) -> BlueprintHistory
 
 
 def methods(table):
-    """What a table states, as (name, signature)."""
+    """Yield (name, signature) for each entry of a table."""
     for stated in re.split("; |\n(?!    )", table.strip()):
         name, opens, rest = " ".join(stated.split()).partition("(")
         yield name, signature(opens + rest)
 
 
 def signature(source):
-    """The parameters and what is returned, None where nothing is said."""
+    """Return the parameters and the return type, which is "None" if omitted."""
     names = {}
     parameters, _, returns = source.partition(" -> ")
     exec(f"from __future__ import annotations\ndef stated{parameters}: ...", names)
@@ -296,16 +296,16 @@ EVERY = [each for table in TABLES.values() for each in methods(table)]
 
 
 @pytest.mark.parametrize(("name", "wanted"), EVERY, ids=[name for name, _ in EVERY])
-def test_of_the_adapter(name, wanted):
+def test_adapter_method_signature(name, wanted):
     assert found(getattr(ColonyOSAdapter, name)) == wanted
 
 
-def test_the_adapter_has_no_others():
+def test_adapter_has_no_other_public_members():
     public = {name for name in dir(ColonyOSAdapter) if not name.startswith("_")}
-    assert public == {name for name, _ in EVERY} | {"db"}  # which is a property
+    assert public == {name for name, _ in EVERY} | {"db"}  # db is a property
 
 
 @pytest.mark.parametrize(("name", "wanted"), list(methods(TYPES)))
-def test_of_types(name, wanted):
+def test_type_method_signature(name, wanted):
     type_name, _, method = name.partition(".")
     assert found(getattr(getattr(colonyos, type_name), method)) == wanted

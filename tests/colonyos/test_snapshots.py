@@ -18,7 +18,7 @@ def add_file(adapter, label, name, colonyname="c"):
     return file.fileid
 
 
-def test_a_snapshot_holds_the_newest_files_of_the_moment(adapter):
+def test_snapshot_contains_latest_revisions(adapter):
     add_file(adapter, "/a", "y")
     y = add_file(adapter, "/a", "y")
     x = add_file(adapter, "/a", "x")
@@ -39,7 +39,7 @@ def test_a_snapshot_holds_the_newest_files_of_the_moment(adapter):
     assert adapter.get_snapshot_by_name("c", "name") == snapshot
 
 
-def test_later_files_and_removals_change_no_snapshot(adapter):
+def test_snapshot_is_unaffected_by_later_adds_and_removals(adapter):
     first = add_file(adapter, "/a", "x")
     snapshot = adapter.create_snapshot("c", "/a", "1")
     second = add_file(adapter, "/a", "x")
@@ -50,7 +50,7 @@ def test_later_files_and_removals_change_no_snapshot(adapter):
     assert adapter.create_snapshot("c", "/a", "3").fileids == []
 
 
-def test_one_slash_at_the_end_of_the_label_is_dropped(adapter):
+def test_one_trailing_slash_is_stripped_from_label(adapter):
     id = add_file(adapter, "/a", "x")
     assert adapter.create_snapshot("c", "/a/", "1").fileids == [id]
     assert adapter.get_snapshot_by_name("c", "1").label == "/a"
@@ -58,7 +58,7 @@ def test_one_slash_at_the_end_of_the_label_is_dropped(adapter):
     assert adapter.get_snapshot_by_name("c", "2").fileids == []
 
 
-def test_the_label_itself_has_to_have_a_file(adapter):
+def test_snapshot_is_empty_unless_label_itself_has_a_file(adapter):
     add_file(adapter, "/a/b", "x")
     assert adapter.create_snapshot("c", "/a", "1").fileids == []
     id = add_file(adapter, "/a/b", "x")
@@ -76,7 +76,7 @@ def test_names_are_unique_in_a_colony(adapter):
     assert [each.label for each in adapter.get_snapshots("c")] == ["/a"]
 
 
-def test_of_many_of_one_name_one_is_made(adapter):
+def test_concurrent_creates_of_same_name_have_one_winner(adapter):
     def create(number):
         try:
             return adapter.create_snapshot("c", f"/{number}", "name").snapshotid
@@ -98,7 +98,7 @@ def test_absent_snapshots_are_not_found(adapter):
             adapter.get_snapshot_by_name(colony, wanted)
 
 
-def test_a_snapshot_can_be_added_as_it_is(adapter):
+def test_add_snapshot_stores_given_fields(adapter):
     snapshot = Snapshot(
         snapshotid="id",
         colonyname="c",
@@ -117,7 +117,7 @@ def test_a_snapshot_can_be_added_as_it_is(adapter):
     assert before <= adapter.get_snapshot_by_id("c", fresh.snapshotid).added <= now()
 
 
-def test_snapshots_are_listed_the_newest_first(adapter):
+def test_snapshot_list_order_and_count(adapter):
     moment = now()
     for name, hours in (("b", 2), ("a", 1), ("d", 2), ("c", 3)):
         adapter.add_snapshot(
@@ -151,9 +151,12 @@ def test_snapshots_are_removed_by_id_name_and_colony(adapter):
     assert adapter.count_snapshots_by_colony_name("other") == 0
 
 
-def test_a_snapshot_taken_while_files_come_and_go_is_of_one_moment(adapter):
-    """Laws: a file that was added before another is in the snapshot if the other one is; a file
-    that always has a revision is in it, though the old one is removed when the new one is there."""
+def test_snapshot_is_consistent_under_concurrent_changes(adapter):
+    """Check two invariants of a point-in-time snapshot.
+
+    If a snapshot contains a file, it contains the files added before it. A file that always has a
+    revision is in every snapshot, even though each old revision is removed after the next is added.
+    """
 
     def add(label, number):
         adapter.add_file(File(fileid=f"{label}:{number}", colonyname="c", label=label, name="f"))
@@ -191,8 +194,11 @@ def test_a_snapshot_taken_while_files_come_and_go_is_of_one_moment(adapter):
 
 
 @pytest.mark.parametrize("removed", [False, True])
-def test_what_happens_after_the_moment_is_left_out_or_all_in(adapter, monkeypatch, removed):
-    """Between the moment and the search a file gets a new revision; the old one goes, or stays."""
+def test_revision_added_during_snapshot_is_used_only_if_old_one_is_removed(
+    adapter, monkeypatch, removed
+):
+    """A revision is added between the snapshot's start and its query. The old one is removed or
+    kept."""
     old, find, ids = add_file(adapter, "/a", "x"), Step.find_committed, [""]
 
     def late(step, collection, *args, **kwargs):
@@ -208,7 +214,7 @@ def test_what_happens_after_the_moment_is_left_out_or_all_in(adapter, monkeypatc
     assert adapter.get_snapshot_by_name("c", "name") == snapshot
 
 
-def test_what_is_read_is_the_reader_s_own(adapter):
+def test_returned_objects_are_copies(adapter):
     id = add_file(adapter, "/a", "x")
     adapter.create_snapshot("c", "/a", "name").fileids.append("mine")
     adapter.get_snapshot_by_name("c", "name").fileids.append("mine")

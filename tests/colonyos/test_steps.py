@@ -1,4 +1,4 @@
-"""Step: the adapter's transaction, which finds by queries and deletes all that match."""
+"""Step: the adapter's transaction, which adds queries and deletion by filter."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def ids(documents):
     return [each.id for each in documents]
 
 
-def test_what_was_found_must_not_change(data):
+def test_commit_conflicts_if_found_document_changed(data):
     step = Step(data.db)
     assert ids(step.find_committed("users", {"colonyname": "c"}, "-sequence", 2)) == ["c", "b"]
     step.update("users", "c", {"email": "new"})
@@ -30,7 +30,7 @@ def test_what_was_found_must_not_change(data):
     assert data.users["c"]["email"] == ""
 
 
-def test_what_was_not_found_may_change(data):
+def test_commit_ignores_changes_to_unmatched_documents(data):
     step = Step(data.db)
     step.find_committed("users", {"name": "a"})
     step.update("users", "a", {"email": "new"})
@@ -39,7 +39,7 @@ def test_what_was_not_found_may_change(data):
     assert data.users["a"]["email"] == "new"
 
 
-def test_two_findings_of_one_document_are_the_same(data):
+def test_second_read_of_changed_document_conflicts(data):
     step = Step(data.db)
     step.find_committed("users", {"name": "a"})
     data.users.update("a", {"email": "changed"})
@@ -49,7 +49,7 @@ def test_two_findings_of_one_document_are_the_same(data):
         step.remember("users", data.users["a"])
 
 
-def test_one_that_came_after_it_was_missed(data):
+def test_finding_document_previously_read_as_missing_conflicts(data):
     step = Step(data.db)
     assert step.get("users", "d") is None
     data.users.insert("d", data.users["a"].fields | {"name": "d"})
@@ -57,18 +57,18 @@ def test_one_that_came_after_it_was_missed(data):
         step.find_committed("users", {"name": "d"})
 
 
-def test_removing_all_that_match(data):
+def test_remove_deletes_all_matches(data):
     with Step(data.db) as step:
         assert sorted(step.remove("users", {"sequence": {"$gt": ord("a")}})) == ["b", "c"]
         assert step.get("users", "b") is None
-        assert step.remove("users", {"colonyname": "c"}) == ["a"]  # the others are gone already
+        assert step.remove("users", {"colonyname": "c"}) == ["a"]  # the others are already removed
         assert step.remove("users") == []
         assert len(data.users) == 3
         step.insert("users", "b", data.users["b"].fields | {"email": "again"})
     assert {each.id: each["email"] for each in data.users.values()} == {"b": "again"}
 
 
-def test_what_is_removed_may_change_or_go_meanwhile(data):
+def test_remove_tolerates_concurrent_update_and_delete(data):
     step = Step(data.db)
     step.remove("users", {"colonyname": "c"})
     data.users.update("a", {"email": "changed"})
@@ -77,7 +77,7 @@ def test_what_is_removed_may_change_or_go_meanwhile(data):
     assert len(data.users) == 0
 
 
-def test_what_comes_meanwhile_is_not_removed(data):
+def test_remove_keeps_concurrently_inserted_document(data):
     step = Step(data.db)
     step.remove("users")
     data.users.insert("d", data.users["a"].fields | {"name": "d"})
@@ -85,13 +85,13 @@ def test_what_comes_meanwhile_is_not_removed(data):
     assert list(data.users) == ["d"]
 
 
-def test_a_step_that_meets_no_others_runs_once(adapter, data):
+def test_step_without_conflict_runs_once(adapter, data):
     runs = []
     adapter._atomically(lambda step: runs.append(step.find_committed("users", {"name": "a"})))
     assert len(runs) == 1
 
 
-def test_a_step_is_run_again_until_none_interferes(adapter, data):
+def test_step_is_retried_after_conflict(adapter, data):
     runs = []
 
     def step(run):
@@ -107,7 +107,7 @@ def test_a_step_is_run_again_until_none_interferes(adapter, data):
     assert data.users["a"]["email"] == "3+"
 
 
-def test_a_step_that_others_always_disturb_gives_up(adapter, data):
+def test_step_raises_after_repeated_conflicts(adapter, data):
     def step(run):
         run.update("users", "a", {"email": "never"})
         data.users.update("a", {"phone": "+"})

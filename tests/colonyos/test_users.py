@@ -1,4 +1,4 @@
-"""Users: unique by name in their colony; ids that need not be."""
+"""Users: names are unique within a colony; ids need not be unique."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_user_reads_back_as_added(adapter):
     assert adapter.get_users() == [given]
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     first, second = user("a"), user("b")
     adapter.add_user(first)
     adapter.add_user(second)
@@ -40,19 +40,19 @@ def test_an_empty_id_gets_a_new_one(adapter):
         assert adapter.get_user_by_id("c", each.userid) == each
 
 
-def test_a_name_is_taken_in_its_colony_only(adapter):
+def test_name_is_unique_per_colony(adapter):
     adapter.add_user(user("a", userid="1"))
-    refused = user("a")
+    rejected = user("a")
     with pytest.raises(DuplicateKeyError, match="'a'.*'c'.*already exists"):
-        adapter.add_user(refused)
-    assert refused == user("a")
+        adapter.add_user(rejected)
+    assert rejected == user("a")
     adapter.add_user(user("a", "d", userid="2"))
     adapter.add_user(user("A", userid="3"))
     assert adapter.count_users() == 3
     assert adapter.get_user_by_name("c", "a").userid == "1"
 
 
-def test_of_many_at_once_one_wins(adapter):
+def test_concurrent_duplicate_adds_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_user(user("a", userid=str(number)))
@@ -67,7 +67,7 @@ def test_of_many_at_once_one_wins(adapter):
         adapter.remove_users_by_colony_name("c")
 
 
-def test_an_id_that_several_have(adapter):
+def test_lookup_by_shared_id_returns_oldest(adapter):
     for name in ("b", "a", "c"):
         adapter.add_user(user(name, userid="same"))
     adapter.add_user(user("a", "d", userid="same"))
@@ -79,7 +79,7 @@ def test_an_id_that_several_have(adapter):
     assert adapter.get_users() == [user("a", "d", userid="same")]
 
 
-def test_lists_are_in_the_order_of_adding(adapter):
+def test_lists_are_in_insertion_order(adapter):
     for name in ("z", "a", "m", "b"):
         adapter.add_user(user(name))
         adapter.add_user(user(name, "d"))
@@ -90,7 +90,7 @@ def test_lists_are_in_the_order_of_adding(adapter):
     assert names(adapter.get_users_by_colony_name("c")) == ["z", "m", "b", "a"]
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     adapter.add_user(user("a", userid="1"))
     for colony, name in [("d", "a"), ("c", "b"), ("c", ""), ("", "a"), ("c", "x" * 3000)]:
         assert adapter.get_user_by_name(colony, name) is None
@@ -104,7 +104,7 @@ def test_what_is_absent(adapter):
     assert adapter.get_users() == [user("a", userid="1")]
 
 
-def test_removing(adapter):
+def test_remove_methods_delete_only_matching_records(adapter):
     for name in ("a", "b", "c"):
         adapter.add_user(user(name, userid=name))
         adapter.add_user(user(name, "d", userid=name))
@@ -117,7 +117,7 @@ def test_removing(adapter):
     assert adapter.count_users() == 1
 
 
-def test_an_id_changes_where_colony_and_old_id_match(adapter):
+def test_change_id_requires_matching_colony_and_old_id(adapter):
     adapter.add_user(user("a", userid="1"))
     adapter.add_user(user("a", "d", userid="1"))
     adapter.change_user_id("c", "2", "3")
@@ -129,7 +129,7 @@ def test_an_id_changes_where_colony_and_old_id_match(adapter):
     assert adapter.get_user_by_id("d", "1") == user("a", "d", userid="1")
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = user("a", userid="1")
     adapter.add_user(given)
     given.name = "changed"
@@ -139,7 +139,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
     assert adapter.get_user_by_name("c", "a") == user("a", userid="1")
 
 
-def test_any_string_is_a_name(adapter):
+def test_any_string_is_a_valid_name(adapter):
     odd = ["", ":", "a:b", "c:a", " ", "\0", "$set", "a.b", "Ångström", "🐜", "a\n"]
     for name in odd:
         adapter.add_user(user(name, colonyname=name))
@@ -149,7 +149,7 @@ def test_any_string_is_a_name(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "a", 5, dataclasses.asdict(User(name="a")), User])
-def test_what_is_no_user_is_refused(adapter, bad):
+def test_non_user_is_rejected(adapter, bad):
     with pytest.raises(SchemaError, match="user"):
         adapter.add_user(bad)
     assert adapter.get_users() == []
@@ -157,14 +157,14 @@ def test_what_is_no_user_is_refused(adapter, bad):
 
 @pytest.mark.parametrize("field", ["colonyname", "userid", "name", "email", "phone"])
 @pytest.mark.parametrize("bad", [None, 5, b"x", ["x"], "\ud800"], ids=repr)
-def test_fields_are_strings(adapter, field, bad):
+def test_fields_must_be_strings(adapter, field, bad):
     with pytest.raises(SchemaError, match=field):
         adapter.add_user(dataclasses.replace(user("a"), **{field: bad}))
     assert adapter.get_users() == []
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_strings(adapter, bad):
+def test_arguments_must_be_strings(adapter, bad):
     adapter.add_user(user("a", userid="1"))
     two = (
         adapter.get_user_by_id,

@@ -1,4 +1,4 @@
-"""Who gets which process: the conditions one by one, the pools, the queue's order, assign_process."""
+"""Process assignment: each condition, the general and named pools, queue order, assign_process."""
 
 from __future__ import annotations
 
@@ -39,14 +39,16 @@ def candidates(
 @pytest.mark.parametrize("state", [WAITING, RUNNING, SUCCESS, FAILED, CANCELLED])
 @pytest.mark.parametrize("isassigned", [False, True])
 @pytest.mark.parametrize("waitforparents", [False, True])
-def test_state_assignment_and_parents(adapter, state, isassigned, waitforparents):
+def test_only_waiting_unassigned_unblocked_process_is_a_candidate(
+    adapter, state, isassigned, waitforparents
+):
     process = add(adapter, state=state, isassigned=isassigned, waitforparents=waitforparents)
     fits = state == WAITING and not isassigned and not waitforparents
     assert ids(candidates(adapter)) == (ids([process]) if fits else [])
     assert (claim(adapter) is not None) == fits
 
 
-def test_colony_and_type(adapter):
+def test_colony_and_executor_type_must_match(adapter):
     add(adapter)
     for colony, type in (("d", "t"), ("C", "t"), ("c", "T"), ("c", ""), ("", "t"), ("c:t", "")):
         assert candidates(adapter, colony=colony, type=type) == []
@@ -55,9 +57,9 @@ def test_colony_and_type(adapter):
 
 
 @pytest.mark.parametrize("at", range(6))
-def test_each_resource(adapter, at):
-    """What the process wants is the executor's to the last unit, then one short."""
-    wants = [
+def test_each_resource_requirement_must_be_met(adapter, at):
+    """An executor with exactly the required amount matches; one with a unit less does not."""
+    required = [
         ("cpu", "500m", 500),
         ("mem", "2Mi", 2 * 2**20),
         ("storage", "3Ki", 3 * 2**10),
@@ -65,9 +67,9 @@ def test_each_resource(adapter, at):
         ("processes", 4, 4),
         ("processespernode", 5, 5),
     ][at]
-    process = add(adapter, conditions={wants[0]: wants[1]})
+    process = add(adapter, conditions={required[0]: required[1]})
     enough, short = list(SIZES), list(SIZES)
-    enough[at], short[at] = wants[2], wants[2] - 1
+    enough[at], short[at] = required[2], required[2] - 1
     names = ("cpu", "memory", "storage", "nodes", "processes", "processes_per_node")
     assert candidates(adapter, sizes=short) == []
     assert claim(adapter, **dict(zip(names, short))) is None
@@ -75,7 +77,7 @@ def test_each_resource(adapter, at):
     assert claim(adapter, **dict(zip(names, enough))).processid == process.processid
 
 
-def test_what_does_not_fit_is_passed_over(adapter):
+def test_claim_skips_processes_that_need_more_resources(adapter):
     big = [add(adapter, conditions={"mem": "8Gi"}, priority=5) for _ in range(20)]
     small = add(adapter, conditions={"mem": "1Gi"})
     for _ in range(2):
@@ -90,15 +92,15 @@ def test_gpu_and_walltime_are_not_matched(adapter):
     assert claim(adapter) is not None
 
 
-@pytest.mark.parametrize("wants", ["", "Home", "HOME", "straße"])
+@pytest.mark.parametrize("required", ["", "Home", "HOME", "straße"])
 @pytest.mark.parametrize("has", ["", "home", "hoME", "away", "STRASSE"])
-def test_location_ignores_case(adapter, wants, has):
-    add(adapter, conditions={"locationname": wants})
-    fits = wants == "" or wants.casefold() == has.casefold()
+def test_location_ignores_case(adapter, required, has):
+    add(adapter, conditions={"locationname": required})
+    fits = required == "" or required.casefold() == has.casefold()
     assert bool(candidates(adapter, location=has)) == fits
     taken = claim(adapter, location=has)
     assert (taken is not None) == fits
-    assert taken is None or taken.spec.conditions.locationname == wants
+    assert taken is None or taken.spec.conditions.locationname == required
 
 
 POOLS = {
@@ -113,7 +115,7 @@ POOLS = {
 
 
 @pytest.mark.parametrize("pool", POOLS)
-def test_pools(adapter, pool):
+def test_executor_names_select_general_or_named_pool(adapter, pool):
     names, general, named = POOLS[pool]
     process = add(adapter, conditions={"executornames": names})
     assert bool(candidates(adapter, GENERAL)) == general
@@ -122,7 +124,7 @@ def test_pools(adapter, pool):
     assert stored(adapter, process).isassigned == (general or named)
 
 
-def test_one_queue_of_both_pools_and_all_locations(adapter):
+def test_queue_order_spans_pools_and_locations(adapter):
     made = [
         add(
             adapter,
@@ -151,7 +153,7 @@ def test_one_queue_of_both_pools_and_all_locations(adapter):
     assert not stored(adapter, other).isassigned
 
 
-def test_a_priority_is_worth_a_day(adapter, monkeypatch):
+def test_one_priority_level_equals_one_day_of_waiting(adapter, monkeypatch):
     moment = now()
     ages = {"old": 86_400 + 1, "day": 86_400 - 1, "new": 0}
     made = {}
@@ -168,7 +170,7 @@ def test_a_priority_is_worth_a_day(adapter, monkeypatch):
     st.lists(st.tuples(st.integers(-50_000, 50_000), st.integers(0, 3)), max_size=12),
     st.integers(0, 4),
 )
-def test_the_first_candidate_is_the_least(jobs, memory):
+def test_claims_follow_priority_time(jobs, memory):
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         made = [add(adapter, priority=p, conditions={"mem": f"{mem}Mi"}) for p, mem in jobs]
         fit = [p for p, (_, mem) in zip(made, jobs) if mem <= memory]
@@ -179,7 +181,7 @@ def test_the_first_candidate_is_the_least(jobs, memory):
         assert taken == ids(fit)
 
 
-def test_of_two_that_assign_one_succeeds(adapter):
+def test_concurrent_assigns_have_one_winner(adapter):
     for _ in range(20):
         process = add(adapter)
 
@@ -207,7 +209,7 @@ def executor(adapter, name="e", **fields):
     return made
 
 
-def test_assigning_to_a_known_executor(adapter):
+def test_assign_process_accepts_id_or_name_and_records_heartbeat(adapter):
     mine = executor(adapter, locationname="Home")
     named = add(adapter, conditions={"executornames": ["e"], "locationname": "home", "mem": "1Gi"})
     plain, foreign = add(adapter), add(adapter, colony="d")
@@ -222,7 +224,7 @@ def test_assigning_to_a_known_executor(adapter):
     assert not stored(adapter, foreign).isassigned
 
 
-def test_assigning_minds_the_resources(adapter):
+def test_assign_process_respects_resource_limits(adapter):
     executor(adapter)
     add(adapter, conditions={"cpu": "2m", "mem": "2Ki", "storage": "2Ki"})
     for short in ((1, 2048, 2048), (2, 2047, 2048), (2, 2048, 2047)):
@@ -230,7 +232,7 @@ def test_assigning_minds_the_resources(adapter):
     assert adapter.assign_process("c", "e", 2, 2048, 2048) is not None
 
 
-def test_unknown_foreign_and_removed_executors(adapter):
+def test_assign_process_rejects_unknown_foreign_and_removed_executors(adapter):
     executor(adapter)
     process = add(adapter)
     for colony, id in (("c", "absent"), ("d", "e"), ("d", "id of e"), ("c", "")):
@@ -242,7 +244,7 @@ def test_unknown_foreign_and_removed_executors(adapter):
     assert not stored(adapter, process).isassigned
 
 
-def test_threads_of_one_executor_get_different_ones(adapter):
+def test_threads_of_one_executor_get_distinct_processes(adapter):
     executor(adapter)
     made = [add(adapter, processgraphid="" if n % 2 else "no such graph") for n in range(120)]
 

@@ -1,9 +1,9 @@
-"""64 threads assign 100,000 processes: each exactly once, and in the queue's order.
+"""64 threads assign 100,000 processes: each exactly once, and in queue order.
 
-The processes are made like the jobs of a grid's log (LCG in the Parallel Workloads Archive): users
-of a few virtual organisations, most jobs of few users, short ones urgent. A claim that begins when
-another has ended gets what comes later in the queue of its executor type, whichever threads they
-are of, for all are there from the start.
+The processes resemble the jobs in a grid trace (LCG in the Parallel Workloads Archive): users
+belong to a few virtual organisations, a few users submit most jobs, and short jobs have priority.
+All processes are queued before the first claim. A claim that starts after another has finished must
+therefore get a later process from its executor type's queue, whichever threads make them.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ WEIGHTS = [1, 5, 4, 2, 1]
 
 
 def submit(adapter, count, seed):
-    """By type, the ids in queue order."""
-    chance = random.Random(seed)
+    """Add processes and return their ids in queue order, by executor type."""
+    rng = random.Random(seed)
     queues: dict[str, list[tuple[int, int, str]]] = {type: [] for type in TYPES}
     for number in range(count):
-        type = chance.choices(TYPES, WEIGHTS)[0]
-        runs = int(chance.lognormvariate(7, 2))
+        type = rng.choices(TYPES, WEIGHTS)[0]
+        runs = int(rng.lognormvariate(7, 2))
         names = [[], [], [], ["*"], [f"{type}-site"], [f"{type}-site", "elsewhere"]][number % 6]
         process = add(
             adapter,
             type=type,
             priority=2 if runs < 300 else 1 if runs < 5000 else 0,
-            initiatorname=f"user{int(chance.paretovariate(0.8)) % 200}",
+            initiatorname=f"user{int(rng.paretovariate(0.8)) % 200}",
             funcname="job",
             maxexectime=runs,
             conditions={
                 "executornames": names,
                 "locationname": ["", "Site"][number % 2],
                 "nodes": 1,
-                "mem": f"{chance.randrange(1, 9)}Gi",
+                "mem": f"{rng.randrange(1, 9)}Gi",
             },
         )
         queues[type].append((process.prioritytime, number, process.processid))
@@ -50,20 +50,20 @@ def submit(adapter, count, seed):
 
 
 def assert_in_order(claims):
-    """claims: when each began and ended, and the place in the queue of what it got."""
-    over = sorted((ended, place) for _, ended, place in claims)
-    last, passed = -1, 0  # the last place of those that were over when this one began
-    for began, _, place in sorted(claims):
-        while over[passed][0] < began:
-            last = max(last, over[passed][1])
+    """Each claim is (start time, end time, queue position of the claimed process)."""
+    finished = sorted((ended, position) for _, ended, position in claims)
+    last, passed = -1, 0  # highest position claimed before this claim started
+    for began, _, position in sorted(claims):
+        while finished[passed][0] < began:
+            last = max(last, finished[passed][1])
             passed += 1
-        assert last < place
+        assert last < position
 
 
 @pytest.mark.slow
-def test_each_once_and_in_order(adapter):
+def test_each_process_is_claimed_once_in_queue_order(adapter):
     queues = submit(adapter, PROCESSES, 1)
-    places = {id: place for queue in queues.values() for place, id in enumerate(queue)}
+    positions = {id: position for queue in queues.values() for position, id in enumerate(queue)}
 
     def work(thread):
         type, taken = TYPES[thread % len(TYPES)], []
@@ -74,18 +74,18 @@ def test_each_once_and_in_order(adapter):
             if process is None:
                 return type, taken
             assert process.state == RUNNING and process.isassigned
-            taken.append((began, ended, places[process.processid]))
+            taken.append((began, ended, positions[process.processid]))
 
     results = run_threads(work, THREADS)
     for type, queue in queues.items():
-        claims = [each for its, taken in results if its == type for each in taken]
-        assert sorted(place for _, _, place in claims) == list(range(len(queue)))
+        claims = [each for claimed_type, taken in results if claimed_type == type for each in taken]
+        assert sorted(position for _, _, position in claims) == list(range(len(queue)))
         assert_in_order(claims)
     assert adapter.count_running_processes() == PROCESSES and adapter.count_waiting_processes() == 0
 
 
-def test_claims_beside_writers(adapter):
-    """While processes are added, given back and finished, each is finished exactly once."""
+def test_claims_with_concurrent_writers_finish_each_process_once(adapter):
+    """Each process finishes exactly once while threads add, unassign and finish processes."""
     done: list[list[str]] = [[] for _ in range(8)]
     added: list[list[str]] = [[] for _ in range(4)]
 
@@ -94,12 +94,12 @@ def test_claims_beside_writers(adapter):
             for number in range(300):
                 added[thread].append(add(adapter, priority=number % 5).processid)
             return
-        chance = random.Random(thread)
+        rng = random.Random(thread)
         for _ in repeat_until(lambda: sum(map(len, done)) >= 1200):
             process = claim(adapter, f"e{thread}")
             if process is None:
                 continue
-            if chance.random() < 0.2:
+            if rng.random() < 0.2:
                 adapter.unassign(process)
                 continue
             adapter.mark_successful(process.processid)

@@ -1,4 +1,4 @@
-"""Attributes: values of processes, whose state they follow."""
+"""Attributes: key-value pairs that belong to a process and follow its state."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def keys(attributes):
 
 @pytest.fixture
 def set_state(adapter):
-    """Set the state of a process, of which nothing else is known, as the adapter's steps do."""
+    """Store a minimal process record with the given state, as a state transition would."""
 
     def set_state(id, state, colony="c"):
         sequence = adapter._data.sequence.next()
@@ -66,7 +66,7 @@ def test_an_attribute_reads_back_as_added(adapter):
 
 
 @pytest.mark.parametrize("many", [False, True])
-def test_an_empty_id_becomes_the_derived_one(adapter, many):
+def test_empty_id_is_derived_from_target_key_and_type(adapter, many):
     given = Attribute(targetid="p", key="k", attributetype=ERR)
     if many:
         adapter.add_attributes([given])
@@ -76,26 +76,26 @@ def test_an_empty_id_becomes_the_derived_one(adapter, many):
     assert adapter.get_attribute_by_id(given.attributeid) == given
 
 
-def test_the_same_key_and_type_on_the_same_target_is_the_same_attribute(adapter):
+def test_duplicate_target_key_and_type_is_rejected(adapter):
     adapter.add_attribute(attribute("k", value="first"))
-    refused = Attribute(targetid="p", key="k", attributetype=ENV, value="second")
+    rejected = Attribute(targetid="p", key="k", attributetype=ENV, value="second")
     with pytest.raises(DuplicateKeyError, match="'k'.*'p'.*already exists"):
-        adapter.add_attribute(refused)
-    assert refused.attributeid == ""
+        adapter.add_attribute(rejected)
+    assert rejected.attributeid == ""
     adapter.add_attribute(attribute("k", type=IN))
     adapter.add_attribute(attribute("k", targetid="q"))
     adapter.add_attribute(attribute("K"))
     assert [each.value for each in adapter.get_attributes("p")] == ["first", "v", "v"]
 
 
-def test_an_id_of_its_own_is_kept(adapter):
+def test_explicit_id_is_kept(adapter):
     adapter.add_attribute(Attribute("mine", "p", "c", "", 0, IN, "k", "v"))
     assert adapter.get_attribute("p", "k", IN).attributeid == "mine"
     with pytest.raises(DuplicateKeyError):
         adapter.add_attribute(Attribute("mine", "q", "c", "", 0, IN, "l", "v"))
 
 
-def test_of_many_at_once_one_wins(adapter):
+def test_concurrent_duplicate_adds_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_attribute(attribute("k", value=str(number)))
@@ -108,7 +108,7 @@ def test_of_many_at_once_one_wins(adapter):
     assert adapter.get_attribute("p", "k", ENV).value == str(won.index(True))
 
 
-def test_many_are_added_in_one_step(adapter):
+def test_add_attributes_is_one_transaction(adapter):
     given = [attribute(key, targetid) for key in ("z", "a", "m") for targetid in "pq"]
     ids = {each.attributeid for each in given}
     changed = changes_of_one_step(adapter, lambda: adapter.add_attributes(given))
@@ -119,7 +119,7 @@ def test_many_are_added_in_one_step(adapter):
 
 @pytest.mark.parametrize("place", [0, 1, 2])
 @pytest.mark.parametrize("bad", ["there", "twice", None, "text", "field"])
-def test_of_many_all_are_added_or_none(adapter, place, bad):
+def test_add_attributes_adds_nothing_if_one_is_invalid(adapter, place, bad):
     adapter.add_attribute(attribute("there"))
     given = [attribute("a"), attribute("b")]
     wrong = {
@@ -134,7 +134,7 @@ def test_of_many_all_are_added_or_none(adapter, place, bad):
     assert keys(adapter.get_attributes("p")) == ["there"]
 
 
-def test_of_many_at_once_all_of_one_win(adapter):
+def test_concurrent_add_attributes_have_one_winner(adapter):
     def attempt(number):
         try:
             adapter.add_attributes([attribute(key, value=str(number)) for key in "abc"])
@@ -148,7 +148,7 @@ def test_of_many_at_once_all_of_one_win(adapter):
     assert values == {str(won.index(True))}
 
 
-def test_lists_are_in_the_order_of_adding(adapter):
+def test_lists_are_in_insertion_order(adapter):
     for key in ("z", "a", "m"):
         for type in (OUT, IN):
             adapter.add_attribute(attribute(key, type=type))
@@ -158,7 +158,7 @@ def test_lists_are_in_the_order_of_adding(adapter):
     assert keys(adapter.get_attributes_by_colony_name("d")) == ["z", "a", "m"]
 
 
-def test_what_is_absent(adapter):
+def test_missing_records(adapter):
     adapter.add_attribute(attribute("k"))
     id = attribute_id("p", "k", ENV)
     for unknown in ("unknown", "", "x" * 3000):
@@ -180,7 +180,7 @@ def test_what_is_absent(adapter):
     assert adapter.get_attribute_by_id(id) == attribute("k")
 
 
-def test_updating_sets_the_value_of_that_one_alone(adapter):
+def test_update_sets_only_the_value(adapter):
     adapter.add_attributes([attribute("k"), attribute("l")])
     other = attribute("k", value="new", state=FAILED)
     other.key, other.targetid, other.targetcolonyname = "other", "other", "other"
@@ -189,7 +189,7 @@ def test_updating_sets_the_value_of_that_one_alone(adapter):
     assert adapter.get_attributes("other") == []
 
 
-def test_setting_the_state_of_a_targets_attributes(adapter):
+def test_set_attribute_state_updates_all_attributes_of_target(adapter):
     adapter.add_attributes([attribute("k"), attribute("l", type=IN), attribute("k", targetid="q")])
     changed = changes_of_one_step(adapter, lambda: adapter.set_attribute_state("p", FAILED))
     assert len(changed["attributes"]) == 2
@@ -198,9 +198,9 @@ def test_setting_the_state_of_a_targets_attributes(adapter):
 
 
 def test_the_state_follows_the_process(adapter, set_state):
-    """What was set last counts: the process's state or the attribute's own."""
+    """The state that was set last applies: either the process's or the attribute's own."""
     set_state("p", RUNNING)
-    adapter.add_attribute(attribute("k"))  # starts with its own
+    adapter.add_attribute(attribute("k"))  # starts with its own state
     adapter.add_attribute(attribute("of another", targetid="q", state=FAILED))
 
     def states():
@@ -224,7 +224,7 @@ def test_the_state_follows_the_process(adapter, set_state):
     assert states() == SUCCESS
 
 
-def test_the_state_is_set_by_each_step_of_a_process(adapter):
+def test_state_follows_every_process_transition(adapter):
     adapter.add_executor(Executor("e1", "t", "e", "c"))
 
     def added(id):
@@ -266,7 +266,7 @@ def test_the_state_is_set_by_each_step_of_a_process(adapter):
     assert states("r") == CANCELLED
 
 
-def test_attributes_of_nothing(adapter):
+def test_attributes_of_works_without_a_process_document(adapter):
     assert attributes_of(adapter._data, "p", None) == []
     adapter.add_attribute(attribute("k"))
     assert attributes_of(adapter._data, "q", None) == []
@@ -274,14 +274,14 @@ def test_attributes_of_nothing(adapter):
 
 
 @pytest.mark.parametrize("count", [15, 16, 17, 100])
-def test_attributes_of_a_target_are_all_of_them(adapter, count):
+def test_attributes_of_returns_all_attributes_of_target(adapter, count):
     given = [attribute(f"k{number}") for number in range(count)]
     adapter.add_attributes(given)
     assert attributes_of(adapter._data, "p", None) == given
 
 
-def place(adapter, set_state):
-    """Attributes in and out of graphs, of two colonies, of processes in two states."""
+def populate(adapter, set_state):
+    """Add attributes for two colonies and two process states, inside and outside graphs."""
     for colony in "cd":
         for graph in ("", "g", "h"):
             for state in (RUNNING, SUCCESS):
@@ -311,8 +311,8 @@ ALL = [f"{colony}{graph}{state}" for colony in "cd" for graph in "-gh" for state
         ("", [], [*ALL, "own"]),
     ],
 )
-def test_removing_all_of_some(adapter, set_state, method, arguments, gone):
-    place(adapter, set_state)
+def test_bulk_removal_deletes_only_matching_attributes(adapter, set_state, method, arguments, gone):
+    populate(adapter, set_state)
     name = f"remove_all_attributes_{method}".rstrip("_")
     changed = changes_of_one_step(adapter, lambda: getattr(adapter, name)(*arguments))
     assert set(changed) == ({"attributes"} if gone else set())
@@ -322,7 +322,7 @@ def test_removing_all_of_some(adapter, set_state, method, arguments, gone):
     assert sorted(left) == sorted([*twice, *({"own"} - set(gone))])
 
 
-def test_removing_one_and_those_of_a_type(adapter):
+def test_remove_by_id_and_by_type(adapter):
     adapter.add_attributes([attribute(key, type=type) for key in "ab" for type in (IN, ENV)])
     adapter.remove_attribute_by_id(attribute_id("p", "a", ENV))
     assert keys(adapter.get_attributes("p")) == ["a", "b", "b"]
@@ -330,25 +330,27 @@ def test_removing_one_and_those_of_a_type(adapter):
     assert adapter.get_attributes("p") == [attribute("b")]
 
 
-def test_one_whose_process_changes_meanwhile_stays(adapter, set_state, monkeypatch):
-    """The process leaves the state after it was looked at: its attribute is not removed for it."""
+def test_remove_by_state_skips_attribute_whose_process_changes_concurrently(
+    adapter, set_state, monkeypatch
+):
+    """The process changes state after the removal has read it, so its attribute is kept."""
     adapter.add_attribute(attribute("k"))
     set_state("p", FAILED)
-    looks = []
+    states_read = []
 
     def effective_state(read, process):
-        looks.append(process["state"])
-        if len(looks) == 1:
+        states_read.append(process["state"])
+        if len(states_read) == 1:
             set_state("p", RUNNING)
         return process["state"]
 
     monkeypatch.setattr(attributes, "effective_state", effective_state)
     adapter.remove_all_attributes_by_colony_name_with_state("c", FAILED)
-    assert looks == [FAILED, RUNNING]
+    assert states_read == [FAILED, RUNNING]
     assert [each.state for each in adapter.get_attributes("p")] == [RUNNING]
 
 
-def test_what_is_returned_is_a_snapshot(adapter):
+def test_returned_objects_are_copies(adapter):
     given = attribute("k")
     adapter.add_attribute(given)
     given.value = "changed"
@@ -359,7 +361,7 @@ def test_what_is_returned_is_a_snapshot(adapter):
 
 
 @pytest.mark.parametrize("bad", [None, {}, "k", 5, Attribute])
-def test_what_is_no_attribute_is_refused(adapter, bad):
+def test_non_attribute_is_rejected(adapter, bad):
     for method in (adapter.add_attribute, adapter.update_attribute):
         with pytest.raises(SchemaError, match="attribute"):
             method(bad)
@@ -389,7 +391,7 @@ def test_what_is_no_attribute_is_refused(adapter, bad):
         *((field, bad) for field in ("state", "attributetype") for bad in (None, "1", 1.5, 2**63)),
     ],
 )
-def test_fields_are_of_their_types(adapter, field, bad):
+def test_wrong_field_types_are_rejected(adapter, field, bad):
     with pytest.raises(SchemaError):
         adapter.add_attribute(dataclasses.replace(attribute("k"), **{field: bad}))
     with pytest.raises(SchemaError):
@@ -398,7 +400,7 @@ def test_fields_are_of_their_types(adapter, field, bad):
 
 
 @pytest.mark.parametrize("bad", [None, 5, b"c", {"$gt": ""}, "\ud800"], ids=repr)
-def test_arguments_are_of_their_types(adapter, bad):
+def test_wrong_argument_types_are_rejected(adapter, bad):
     adapter.add_attribute(attribute("k"))
     calls = {
         "get_attribute_by_id": [(bad,)],

@@ -1,4 +1,5 @@
-"""SIGKILL while threads assign and close: nothing acknowledged is lost, nothing is given twice."""
+"""SIGKILL while threads assign and close: no acknowledged write is lost, nothing is assigned
+twice."""
 
 from __future__ import annotations
 
@@ -51,7 +52,7 @@ def fill(adapter):
 
 
 def check_graphs(adapter):
-    """Every graph is as resolving leaves it: its processes and it changed together."""
+    """Check that every graph is resolved, so it changed atomically with its processes."""
     for state in ("waiting", "running", "successful"):
         for graph in getattr(adapter, f"find_{state}_process_graphs")("c", 1000):
             graph.set_storage(adapter)
@@ -61,20 +62,20 @@ def check_graphs(adapter):
                 parents = [adapter.get_process_by_id(id) for id in process.parents]
                 done = all(parent.state == SUCCESS for parent in parents)
                 assert process.waitforparents == (not done)
-                # select_and_assign, which the threads of even numbers use, leaves the input alone.
+                # Even-numbered threads use select_and_assign, which does not set the input.
                 if process.isassigned and parents and int(process.assignedexecutorid[1:]) % 2:
                     assert process.input == [value for parent in parents for value in parent.output]
             again = copy.copy(graph)
             again.set_storage(adapter)
             again.resolve()
-            # select_and_assign leaves the graph alone, until the process is closed.
+            # select_and_assign does not update the graph; closing the process does.
             assert again.state == before or (before, again.state) == (WAITING, RUNNING)
 
 
 @pytest.mark.parametrize(
     "settings", [{"sync_writes": False}, {"sync_writes": True}], ids=["", "sync"]
 )
-def test_killed_while_it_assigns(tmp_path, settings):
+def test_kill_during_assignment_loses_and_duplicates_nothing(tmp_path, settings):
     config = {"data_dir": str(tmp_path / "d"), "storage_mode": "persistent", **settings}
     with ColonyOSAdapter(Config(**config)) as adapter:
         fill(adapter)
@@ -90,7 +91,7 @@ def test_killed_while_it_assigns(tmp_path, settings):
                 assert holder[label] == thread and label not in closed
                 closed.add(label)
             else:
-                assert label not in holder, "given twice"
+                assert label not in holder, "process was assigned twice"
                 holder[label] = thread
         with ColonyOSAdapter(Config(**config)) as adapter:
             found = {each.spec.label: each for each in adapter.get_processes()}
@@ -100,7 +101,7 @@ def test_killed_while_it_assigns(tmp_path, settings):
                 assert found[label].state in ((SUCCESS,) if label in closed else (RUNNING, SUCCESS))
                 assert found[label].output == ([label] if found[label].state == SUCCESS else [])
             for label, process in found.items():
-                if process.isassigned and label not in holder:  # it was on its way
+                if process.isassigned and label not in holder:  # assigned but not acknowledged
                     holder[label] = int(process.assignedexecutorid[1:])
                 if process.state == SUCCESS:
                     closed.add(label)

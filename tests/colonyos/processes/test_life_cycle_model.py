@@ -1,6 +1,6 @@
-"""The life of processes against a small model: any steps, in any order, in memory and across reopening.
+"""Model-based test of the process life cycle: random operations, in memory and across reopens.
 
-The model holds what section 6 of ColonyOS's rules says, with a clock of its own.
+The model implements section 6 of ColonyOS's rules and has its own clock.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ NAMES = {
 
 @dataclass
 class Model:
-    """A process as the rules have it. attributes: key -> [value, type, state]."""
+    """The expected state of a process. attributes: key -> [value, type, state]."""
 
     id: str
     number: int
@@ -121,7 +121,7 @@ class Model:
 
 
 class LifeCycle(RuleBasedStateMachine):
-    """The adapter beside the model."""
+    """Applies each operation to both the adapter and the model."""
 
     @initialize(durable=st.booleans())
     def open(self, durable):
@@ -141,7 +141,7 @@ class LifeCycle(RuleBasedStateMachine):
             patch.start()
         self.adapter = self.opened()
         self.paused = False
-        self.calls = dict.fromkeys("abc", 0)  # that were counted, by executor
+        self.calls = dict.fromkeys("abc", 0)  # function calls counted, by executor
         for name in self.calls:
             self.adapter.add_executor(Executor(name, "t", name, "c"))
             self.adapter.add_function(Function(executorname=name, colonyname="c"))
@@ -250,7 +250,7 @@ class LifeCycle(RuleBasedStateMachine):
     def assign(self, which, name):
         model, moment = self.pick(which), self.tick()
         process = Process(processid=model.id)
-        if self.refused(
+        if self.rejected(
             lambda: self.adapter.assign(name, process),
             model.executor is not None or model.state == CANCELLED,
         ):
@@ -261,7 +261,7 @@ class LifeCycle(RuleBasedStateMachine):
             (RUNNING, moment, ZERO_TIME),
         )
 
-    def refused(self, call, forbidden):
+    def rejected(self, call, forbidden):
         if not forbidden:
             call()
             return False
@@ -269,14 +269,14 @@ class LifeCycle(RuleBasedStateMachine):
             call()
         except ProcessStateError:
             return True
-        raise AssertionError("was not refused")
+        raise AssertionError("the call was not rejected")
 
     @precondition(lambda self: self.models)
-    @rule(which=st.integers(0, 99), afresh=st.booleans())
-    def back_to_the_queue(self, which, afresh):
+    @rule(which=st.integers(0, 99), reset=st.booleans())
+    def requeue(self, which, reset):
         model, moment = self.pick(which), self.tick()
         process = Process(processid=model.id)
-        if afresh:
+        if reset:
             self.adapter.reset_process(process)
             model.wait(moment)
             model.submitted, model.start, model.end = moment, ZERO_TIME, ZERO_TIME
@@ -300,14 +300,14 @@ class LifeCycle(RuleBasedStateMachine):
                     step = partial(self.adapter.close_successful, statistics=statistics)
                     if statistics and model.state == RUNNING and model.executor is not None:
                         self.calls[model.executor] += 1
-                done = self.refused(lambda: step(model.id), model.state not in (RUNNING, SUCCESS))
+                done = self.rejected(lambda: step(model.id), model.state not in (RUNNING, SUCCESS))
             elif state == FAILED:
                 step = self.adapter.close_failed if close else self.adapter.mark_failed
-                done = self.refused(
+                done = self.rejected(
                     lambda: step(model.id, ["why"]), model.state not in (WAITING, RUNNING)
                 )
             else:
-                done = self.refused(
+                done = self.rejected(
                     lambda: self.adapter.mark_cancelled(model.id),
                     model.state not in (WAITING, RUNNING),
                 )
@@ -396,7 +396,7 @@ class LifeCycle(RuleBasedStateMachine):
                 call("unknown")
             except NotFoundError:
                 continue
-            raise AssertionError("was not refused")
+            raise AssertionError("the call was not rejected")
 
     @precondition(lambda self: self.dir)
     @rule()
@@ -405,7 +405,7 @@ class LifeCycle(RuleBasedStateMachine):
         self.adapter = self.opened()
 
     @invariant()
-    def each_is_as_the_model_says(self):
+    def processes_match_model(self):
         if not hasattr(self, "adapter"):
             return
         assert self.adapter.are_assignments_paused("c") == self.paused
@@ -428,7 +428,7 @@ class LifeCycle(RuleBasedStateMachine):
             }
 
     @invariant()
-    def lists_are_as_the_model_says(self):
+    def lists_match_model(self):
         if not hasattr(self, "adapter"):
             return
         orders = {

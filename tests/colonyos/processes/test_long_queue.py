@@ -1,5 +1,8 @@
-"""A colony with a million waiting processes: the queue and its lists are read from an index, in
-order, looking at no more than is asked for; explain says so."""
+"""A colony with a million waiting processes.
+
+The queue and the process lists are read in order from an index. explain confirms that they examine
+no more documents than needed.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +19,8 @@ from velocity.py.colonyos.storage.store import now
 pytestmark = pytest.mark.slow
 
 WAITING_COUNT, CHUNK = 1_000_000, 10_000
-KINDS = 24  # of processes, in turn: by pool, location, memory
-STEP = 7_919  # prime: the order of adding is not the queue's
+KINDS = 24  # combinations of pool, location and memory
+STEP = 7_919  # a prime, so insertion order differs from queue order
 
 
 def kind(number):
@@ -32,13 +35,14 @@ def kind(number):
 
 
 def fits(number):
-    """Whether executor e at home, with less than 1 Gi, may take it."""
+    """Whether executor e, at location home with less than 1 Gi, can claim this kind."""
     return number % 4 != 2 and number // 4 % 3 != 2 and number // 12 == 0
 
 
 @pytest.fixture(scope="module")
 def long():
-    """The adapter, and the ids by place in the queue. What adding writes, without its calls."""
+    """An adapter whose process ids are their queue positions. Bulk-inserted, bypassing
+    add_process."""
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         data, moment = adapter._data, now()
         kinds = [new_process(data, Process.create(kind(n)), moment).fields for n in range(KINDS)]
@@ -55,7 +59,7 @@ def long():
 
 
 def in_queue(wanted, count):
-    """The ids of the first places whose kinds are wanted."""
+    """The ids of the first `count` processes in the queue whose kind satisfies `wanted`."""
     places = (place for place in range(WAITING_COUNT) if wanted(place % KINDS))
     return [f"{next(places):064x}" for _ in range(count)]
 
@@ -63,7 +67,7 @@ def in_queue(wanted, count):
 @pytest.mark.parametrize("location", ["", "HOME"])
 @pytest.mark.parametrize("names", [[None], ["e"], [None, "e"]])
 @pytest.mark.parametrize("memory", [2**63 - 1, 2**30 - 1])
-def test_the_queue_is_an_index(long, names, location, memory):
+def test_queue_query_uses_index(long, names, location, memory):
     sizes = (2**63 - 1, memory, 2**63 - 1, 127, 127, 127)
     where = candidates(COLONY, TYPE, tuple(names), location, *sizes)
     plan = long._data.processes.explain(where, QUEUE_ORDER, 1)
@@ -75,7 +79,7 @@ def test_the_queue_is_an_index(long, names, location, memory):
     ("by", "index"),
     [({"executor_type": TYPE}, "listing"), ({"label": "l1"}, "listing_label")],
 )
-def test_its_lists_are_indexes(long, by, index):
+def test_list_queries_use_indexes(long, by, index):
     where = state_filter(
         WAITING, COLONY, **{"executor_type": "", "label": "", "initiator": "", **by}
     )

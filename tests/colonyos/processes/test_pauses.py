@@ -1,4 +1,4 @@
-"""Pauses: a colony whose executors are given nothing, also after a restart."""
+"""Pauses: a paused colony assigns no processes, even after a restart."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def executor(adapter, colony="c"):
     )
 
 
-def test_nothing_is_given_until_it_is_resumed(adapter):
+def test_paused_colony_assigns_nothing_until_resumed(adapter):
     for colony in "cd":
         executor(adapter, colony)
         add(adapter, colony=colony)
@@ -26,7 +26,7 @@ def test_nothing_is_given_until_it_is_resumed(adapter):
     assert adapter.assign_process("c", "e") is None
     assert (
         adapter.get_executor_by_name("c", "e").lastheardfromtime.year > 1
-    )  # it is alive all the same
+    )  # the heartbeat is still recorded
     assert adapter.assign_process("d", "e") is not None
     with pytest.raises(NotFoundError):
         adapter.assign_process("c", "absent")
@@ -36,13 +36,13 @@ def test_nothing_is_given_until_it_is_resumed(adapter):
     assert adapter.assign_process("c", "e") is not None
 
 
-def test_the_database_itself_still_gives(adapter):
+def test_select_and_assign_ignores_pause(adapter):
     add(adapter)
     adapter.pause_assignments("c")
     assert claim(adapter) is not None
 
 
-def test_a_pause_outlives_a_restart(tmp_path):
+def test_pause_survives_restart(tmp_path):
     config = Config(data_dir=str(tmp_path / "db"), storage_mode="persistent")
     with ColonyOSAdapter(config) as adapter:
         executor(adapter, "é:")
@@ -55,7 +55,7 @@ def test_a_pause_outlives_a_restart(tmp_path):
         assert adapter.assign_process("é:", "e") is not None
 
 
-def test_it_goes_with_the_colony_and_with_all_data(adapter):
+def test_pause_is_cleared_by_colony_removal_and_drop(adapter):
     adapter.add_colony(Colony("id", "c"))
     for end in (lambda: adapter.remove_colony_by_name("c"), adapter.drop):
         adapter.pause_assignments("c")
@@ -63,12 +63,12 @@ def test_it_goes_with_the_colony_and_with_all_data(adapter):
         assert not adapter.are_assignments_paused("c")
 
 
-def test_many_at_once(adapter):
+def test_concurrent_pauses_are_all_recorded(adapter):
     run_threads(lambda n: adapter.pause_assignments(f"c{n}"), 8)
     assert all(adapter.are_assignments_paused(f"c{n}") for n in range(8))
 
 
-def test_names_are_texts(adapter):
+def test_colony_name_must_be_a_string(adapter):
     for call in (
         adapter.pause_assignments,
         adapter.resume_assignments,

@@ -1,4 +1,4 @@
-"""Arguments of processes: what is of a wrong type is refused as a whole; what a step tells its
+"""Process arguments: a wrong type rejects the entire call, and transitions update the passed
 object."""
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def process_with(env):
 
 
 @pytest.mark.parametrize("env", ["text", ["a"], {"a": 1}, {1: "a"}, {"a": None}])
-def test_env_that_is_no_map_of_text(adapter, env):
+def test_env_must_map_strings_to_strings(adapter, env):
     with pytest.raises(SchemaError):
         adapter.add_process(process_with(env))
     assert adapter.count_processes() == 0
@@ -33,7 +33,7 @@ def test_env_that_is_no_map_of_text(adapter, env):
 
 @pytest.mark.parametrize("env", [{}, ENV])
 @pytest.mark.parametrize("attributes", ["text", {"a": "b"}, [5], [None], [Attribute(key="a"), {}]])
-def test_attributes_that_are_none(adapter, attributes, env):
+def test_attributes_must_be_a_list_of_attributes(adapter, attributes, env):
     process = process_with(env)
     process.attributes = attributes
     with pytest.raises(SchemaError):
@@ -41,7 +41,7 @@ def test_attributes_that_are_none(adapter, attributes, env):
     assert adapter.count_processes() == 0
 
 
-def test_null_is_no_attributes_and_no_env(adapter):
+def test_none_means_no_attributes_and_no_env(adapter):
     for env in (None, ENV):
         process = process_with(env)
         process.attributes = None
@@ -53,7 +53,7 @@ def test_null_is_no_attributes_and_no_env(adapter):
 
 @pytest.mark.parametrize("step", ["mark_failed", "close_failed"])
 @pytest.mark.parametrize("errs", [None, "text", [1]])
-def test_reasons_that_are_no_list_of_text(adapter, step, errs):
+def test_failure_errors_must_be_a_list_of_strings(adapter, step, errs):
     process = process_with({})
     adapter.add_process(process)
     with pytest.raises(SchemaError):
@@ -61,7 +61,7 @@ def test_reasons_that_are_no_list_of_text(adapter, step, errs):
     assert adapter.get_process_by_id(process.processid).state == WAITING
 
 
-def test_the_states_of_the_attributes_on_the_object_follow(adapter):
+def test_transitions_update_attribute_states_on_passed_object(adapter):
     process = process_with(ENV)
     adapter.add_process(process)
     for step, state in (

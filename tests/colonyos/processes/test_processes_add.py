@@ -1,4 +1,4 @@
-"""Adding processes: what is written, what the object gets, what is refused; reading them back."""
+"""Adding processes: stored fields, fields set on the passed object, validation and reading back."""
 
 from __future__ import annotations
 
@@ -52,14 +52,14 @@ JSON = st.recursive(
 
 
 class Text(str):
-    """What a program may have for text."""
+    """An application's own str subclass."""
 
 
 def unix_ns(time):
     return (time - ZERO_TIME) // timedelta(microseconds=1) * 1000 - 62_135_596_800 * 10**9
 
 
-def test_what_adding_decides(adapter):
+def test_add_sets_times_and_resets_retries(adapter):
     process = Process.create(spec(priority=3, maxwaittime=50))
     process.execdeadline = now() + timedelta(hours=1)
     process.starttime = process.endtime = now()
@@ -78,18 +78,18 @@ def test_what_adding_decides(adapter):
 
 
 @pytest.mark.parametrize("maxwaittime", [0, -1, -50])
-def test_without_a_waiting_time_there_is_no_deadline(adapter, maxwaittime):
+def test_no_wait_deadline_without_maxwaittime(adapter, maxwaittime):
     assert add(adapter, maxwaittime=maxwaittime).waitdeadline == ZERO_TIME
 
 
-def test_times_beyond_what_a_time_can_say(adapter):
+def test_huge_time_limits_are_clamped_to_year_9999(adapter):
     process = add(adapter, maxwaittime=2**62, maxexectime=2**62)
     adapter.assign("e", process)
     assert stored(adapter, process).waitdeadline.year == 9999
     assert stored(adapter, process).execdeadline.year == process.execdeadline.year == 9999
 
 
-def test_a_state_and_an_assignment_are_taken_as_they_are(adapter):
+def test_add_keeps_given_state_and_assignment(adapter):
     process = add(
         adapter,
         state=FAILED,
@@ -110,14 +110,14 @@ def test_a_state_and_an_assignment_are_taken_as_they_are(adapter):
     }
 
 
-def test_an_empty_id_gets_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     process = Process(spec=spec())
     adapter.add_process(process)
     assert len(process.processid) == 64
     assert adapter.get_process_by_id(process.processid) is not None
 
 
-def test_an_id_is_taken_once(adapter):
+def test_duplicate_id_is_rejected(adapter):
     process = add(adapter)
     other = Process.create(spec(priority=5, env={"A": "1"}))
     other.processid = process.processid
@@ -139,7 +139,7 @@ def test_an_id_is_taken_once(adapter):
     assert sum(run_threads(race, 8)) == 1
 
 
-def test_env_becomes_attributes_in_the_same_step(adapter):
+def test_env_becomes_attributes_in_the_same_transaction(adapter):
     process = Process.create(spec(env={"A": "1", "B": "2"}))
     process.processgraphid = "g"
     changed = changes_of_one_step(adapter, lambda: adapter.add_process(process))
@@ -160,10 +160,11 @@ def test_env_becomes_attributes_in_the_same_step(adapter):
     adapter.add_attribute(Attribute.create(process.processid, "c", "", IN, "D", "4"))
     assert stored(adapter, process).spec.env == {"A": "changed", "B": "2", "C": "3"}
     assert len(stored(adapter, process).attributes) == 4
-    assert read.spec.env == {"A": "1", "B": "2"}  # a snapshot, though it was not looked at before
+    # A snapshot, even though the field is loaded lazily.
+    assert read.spec.env == {"A": "1", "B": "2"}
 
 
-def test_attributes_that_it_has_already_are_added(adapter):
+def test_add_stores_existing_attributes_and_env_overrides_them(adapter):
     process = Process.create(spec(env={"A": "new"}))
     process.attributes = [
         Attribute.create(process.processid, "c", "", ENV, "A", "old"),
@@ -200,7 +201,7 @@ def test_memory_is_read_back_normalised(adapter, given_, mem):
 
 
 @pytest.mark.parametrize("names", [[], ["*"], ["a"], ["a", "*"], ["a", "a"]])
-def test_executor_names(adapter, names):
+def test_wildcard_executor_name_reads_back_as_empty_list(adapter, names):
     found = stored(adapter, add(adapter, conditions={"executornames": names}))
     assert found.spec.conditions.executornames == ([] if names == ["*"] else names)
 
@@ -210,8 +211,8 @@ def test_executor_names(adapter, names):
     kwargs=st.dictionaries(st.text("ab.$:", max_size=3), JSON, max_size=3),
     out=st.lists(JSON, max_size=2),
 )
-def test_a_specification_goes_round(args, kwargs, out):
-    whole = FunctionSpec(
+def test_function_spec_round_trip(args, kwargs, out):
+    full_spec = FunctionSpec(
         "node",
         "f",
         args,
@@ -241,11 +242,11 @@ def test_a_specification_goes_round(args, kwargs, out):
         ["ch"],
     )
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
-        process = Process.create(whole)
+        process = Process.create(full_spec)
         process.input, process.output = args, out
         adapter.add_process(process)
         found = stored(adapter, process)
-        assert found.spec == whole and found.spec.to_json() == whole.to_json()
+        assert found.spec == full_spec and found.spec.to_json() == full_spec.to_json()
         assert found == process
         assert Process.from_json(found.to_json()) == found
 
@@ -261,15 +262,15 @@ def test_plain_arguments_are_fields_of_the_document(adapter, value):
 @pytest.mark.parametrize(
     "value", [2**63, -(2**63) - 1, "\ud800", "\xe9", [1], {"a": 1}, (1, 2), Text("a")]
 )
-def test_all_arguments_come_back_as_json_has_them(adapter, value):
+def test_other_arguments_read_back_as_after_json_round_trip(adapter, value):
     process = add(adapter, args=[value], kwargs={"a": value, "\ud800": 1})
     found = stored(adapter, process).spec
     assert found.args == json.loads(json.dumps([value]))
     assert found.kwargs == json.loads(json.dumps(process.spec.kwargs))
 
 
-def test_threads_may_make_a_specification_at_once(adapter):
-    """Also that of a document which a transaction has made."""
+def test_lazy_spec_can_be_built_more_than_once(adapter):
+    """Racing threads may each build the spec, even from a document created by a transaction."""
     adapter.add_executor(Executor("id", "t", "e", "c"))
     process = add(adapter, "c", "t", args=[1])
     for found in (adapter.assign_process("c", "id"), stored(adapter, process)):
@@ -278,7 +279,7 @@ def test_threads_may_make_a_specification_at_once(adapter):
         assert found.spec is not first and found.spec == first
 
 
-def test_what_is_read_is_a_snapshot_like_any_other(adapter):
+def test_returned_processes_and_their_copies_are_independent(adapter):
     process = add(adapter, args=[1, {"a": [2]}], env={"A": "1"}, parents=["p"])
     for read in (
         copy.copy,
@@ -347,7 +348,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_what_is_refused_writes_nothing(adapter, name):
+def test_invalid_input_writes_nothing(adapter, name):
     process = BAD[name]()
     before = copy.deepcopy(process)
     with pytest.raises(SchemaError):
@@ -356,13 +357,13 @@ def test_what_is_refused_writes_nothing(adapter, name):
     assert adapter.count_processes() == 0 and len(adapter._data.attributes) == 0
 
 
-def test_any_zone_is_read_back_in_utc(adapter):
+def test_deadline_in_any_time_zone_reads_back_in_utc(adapter):
     deadline = now().astimezone(timezone(timedelta(hours=5)))
     found = stored(adapter, add(adapter, execdeadline=deadline)).execdeadline
     assert found == deadline and found.tzinfo is timezone.utc
 
 
 @pytest.mark.parametrize("id", ["absent", "", "x" * 5000])
-def test_absent_ones(adapter, id):
+def test_get_returns_none_for_unknown_id(adapter, id):
     add(adapter)
     assert adapter.get_process_by_id(id) is None

@@ -1,4 +1,4 @@
-"""Finding, counting and removing processes: what each finds, its order, and that an index answers."""
+"""Finding, counting and removing processes: results, their order, and index use."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ def find(adapter, state, colony="c", type="", label="", initiator="", count=100)
     )
 
 
-def bring(adapter, process, state):
-    """Bring a waiting process to a state by its steps."""
+def move_to_state(adapter, process, state):
+    """Move a waiting process to a state through the normal transitions."""
     if state in (RUNNING, SUCCESS):
         adapter.assign("e", process)
     if state == SUCCESS:
@@ -58,12 +58,12 @@ def bring(adapter, process, state):
 
 
 @pytest.mark.parametrize("state", FINDERS)
-def test_lists_and_their_order(adapter, state):
+def test_find_by_state_orders_and_limits_results(adapter, state):
     made = [add(adapter, priority=n % 3, waitforparents=n == 4) for n in range(7)]
     add(adapter, colony="other")
     changed = [made[n] for n in (3, 0, 6, 2, 5, 1, 4)]
     for process in changed:
-        bring(adapter, process, state)
+        move_to_state(adapter, process, state)
     if state == WAITING:
         wanted = sorted(made, key=lambda p: p.prioritytime)
     else:
@@ -78,13 +78,13 @@ def test_lists_and_their_order(adapter, state):
 
 
 @pytest.mark.parametrize("state", FINDERS)
-def test_ties_fall_back_to_insertion(adapter, state, monkeypatch):
+def test_ties_are_broken_by_insertion_order(adapter, state, monkeypatch):
     moment = now()
     for module in ("processes.lifecycle", "processes.queue"):
         monkeypatch.setattr(f"velocity.py.colonyos.{module}.now", lambda: moment)
     made = [add(adapter) for _ in range(5)]
     for process in made[::-1]:
-        bring(adapter, process, state)
+        move_to_state(adapter, process, state)
     wanted = ids(made)
     assert ids(find(adapter, state)) == (wanted if state in (WAITING, RUNNING) else wanted[::-1])
     assert ids(adapter.get_processes()) == wanted[::-1]
@@ -92,11 +92,11 @@ def test_ties_fall_back_to_insertion(adapter, state, monkeypatch):
 
 
 @pytest.mark.parametrize("state", FINDERS)
-def test_one_filter_applies(adapter, state):
+def test_only_the_first_nonempty_filter_applies(adapter, state):
     for type in ("a", "b"):
         for initiatorname in ("", "u", "v"):
             for label in ("", "l", "m"):
-                bring(
+                move_to_state(
                     adapter,
                     add(adapter, type=type, initiatorname=initiatorname, label=label),
                     state,
@@ -115,8 +115,8 @@ def test_one_filter_applies(adapter, state):
     assert of(type="none") == of(initiator="none") == of(label="none") == []
 
 
-def test_lists_without_a_filter_are_merged_from_those_of_types(adapter, monkeypatch):
-    """Also of what happened at one moment: in the order of adding, or against it where the last come first."""
+def test_unfiltered_list_merges_executor_types_in_order(adapter, monkeypatch):
+    """Ties are in insertion order, which is reversed in lists that return the newest first."""
     made = [add(adapter, type=f"t{n * 2 % 3}", priority=n % 2) for n in range(9)]
     made.append(add(adapter, colony="other"))
     queue = sorted(made[:9], key=lambda each: each.prioritytime)
@@ -131,7 +131,7 @@ def test_lists_without_a_filter_are_merged_from_those_of_types(adapter, monkeypa
     assert ids(adapter.find_successful_processes("c", "", "", "", 7)) == ids(made[8:1:-1])
 
 
-def test_lists_of_all_colonies(adapter):
+def test_find_all_spans_colonies(adapter):
     made = [add(adapter, colony=f"c{n % 3}", priority=n % 2) for n in range(9)]
     queue = sorted(made, key=lambda p: p.prioritytime)
     assert ids(adapter.find_all_waiting_processes()) == ids(queue)
@@ -141,12 +141,12 @@ def test_lists_of_all_colonies(adapter):
     assert adapter.find_all_waiting_processes() == []
 
 
-def test_of_all_waiting_there_are_a_thousand(adapter):
+def test_find_all_waiting_returns_at_most_1000(adapter):
     made = [add(adapter, colony=f"c{n % 2}") for n in range(1003)]
     assert ids(adapter.find_all_waiting_processes()) == ids(made[:1000])
 
 
-def test_submitted_lately(adapter, monkeypatch):
+def test_find_by_submission_age(adapter, monkeypatch):
     moment = now()
     made = []
     for age in (100, 50, 10):
@@ -172,12 +172,12 @@ def test_submitted_lately(adapter, monkeypatch):
     assert ids(adapter.get_processes()) == ids(made[::-1])
 
 
-def test_counts(adapter):
+def test_counts_by_state_and_colony(adapter):
     for number, state in enumerate(FINDERS):
         for colony in ("c", "d", "d"):
             for graph in ("", "g"):
                 for _ in range(number + 1):
-                    bring(adapter, add(adapter, colony=colony, processgraphid=graph), state)
+                    move_to_state(adapter, add(adapter, colony=colony, processgraphid=graph), state)
     assert adapter.count_processes() == 90
     for number, (_, name) in enumerate(FINDERS.items()):
         assert getattr(adapter, f"count_{name}_processes")() == 6 * (number + 1)
@@ -192,14 +192,14 @@ def test_counts(adapter):
 # --- removal
 
 
-def place(adapter):
-    """Processes by (colony, graph, state), each with an attribute; and one attribute of nobody."""
+def populate(adapter):
+    """Add a process with an attribute for each (colony, graph, state), and one orphan attribute."""
     made = {}
     for colony in ("c", "d"):
         for graph in ("", "g"):
             for state in FINDERS:
                 process = add(adapter, colony=colony, processgraphid=graph, env={"A": "1"})
-                made[bring(adapter, process, state).processid] = (colony, graph, state)
+                made[move_to_state(adapter, process, state).processid] = (colony, graph, state)
     adapter.add_attribute(Attribute.create("nobody", "c", "", ENV, "A", "1"))
     return made
 
@@ -224,9 +224,9 @@ REMOVERS = {
 
 
 @pytest.mark.parametrize("remover", REMOVERS)
-def test_removers_take_their_processes_and_exactly_their_attributes(adapter, remover):
+def test_bulk_removal_deletes_matching_processes_and_their_attributes(adapter, remover):
     arguments, colonies, graphs, states = REMOVERS[remover]
-    made = place(adapter)
+    made = populate(adapter)
     gone = {
         id
         for id, (colony, graph, state) in made.items()
@@ -240,8 +240,8 @@ def test_removers_take_their_processes_and_exactly_their_attributes(adapter, rem
     getattr(adapter, remover)(*arguments)
 
 
-def test_removing_one(adapter):
-    made = place(adapter)
+def test_remove_by_id_deletes_process_and_attributes(adapter):
+    made = populate(adapter)
     for id in ("absent", "", "x" * 4000):
         adapter.remove_process_by_id(id)
     one = next(iter(made))
@@ -250,8 +250,8 @@ def test_removing_one(adapter):
     assert adapter.count_processes() == len(made) - 1
 
 
-def test_no_graph_has_an_empty_id(adapter):
-    made = place(adapter)
+def test_remove_by_empty_graph_id_deletes_nothing(adapter):
+    made = populate(adapter)
     adapter.remove_all_processes_by_process_graph_id("")
     adapter.remove_process_graph_by_id("")
     assert adapter.count_processes() == len(made)
@@ -262,7 +262,7 @@ def test_no_graph_has_an_empty_id(adapter):
 
 @pytest.fixture
 def filled(adapter):
-    """Enough processes that a scan would show."""
+    """Enough processes for a full collection scan to show in the query plan."""
     for n in range(600):
         process = add(
             adapter,
@@ -282,7 +282,7 @@ def filled(adapter):
     return adapter
 
 
-def test_claims_and_candidates_by_index_in_order(filled):
+def test_candidate_queries_use_queue_index(filled):
     for names in ((None,), ("e",), (None, "e")):
         for location in ("", "HOME"):
             for sizes in ((RESOURCE_MAX,) * 3 + (COUNT_MAX,) * 3, (4000, 2**40, 2**40, 1, 2, 3)):
@@ -305,15 +305,15 @@ def test_claims_and_candidates_by_index_in_order(filled):
     ],
 )
 @pytest.mark.parametrize("state", FINDERS)
-def test_finders_by_index_in_order(filled, state, by, index):
+def test_state_queries_use_listing_indexes(filled, state, by, index):
     where = state_filter(state, "c", **{"executor_type": "", "label": "", "initiator": "", **by})
     plan = filled._data.processes.explain(where, order_of(state), 10)
     assert plan["plan"] == "index" and plan["documents_examined"] <= 11, plan
-    if state == WAITING:  # of the others some are empty, which any index knows
+    if state == WAITING:  # some other states are empty, so any index may be chosen
         assert (plan["index"], plan["order"], plan["covered"]) == ([index], "index", True)
 
 
-def test_other_finders_by_index(filled):
+def test_other_queries_use_indexes(filled):
     processes = filled._data.processes
     recent = {"$gte": now() - timedelta(seconds=60)}
     for where, sort, index in (
@@ -341,9 +341,9 @@ def test_other_finders_by_index(filled):
         assert plan["documents_examined"] <= 320
 
 
-def test_counts_by_index_look_at_no_document(filled, monkeypatch):
-    for way in ("_count_filter", "_count_plan"):  # which look at documents
-        monkeypatch.setattr(DirectCollection, way, None)
+def test_counts_examine_no_documents(filled, monkeypatch):
+    for method in ("_count_filter", "_count_plan"):  # these examine documents
+        monkeypatch.setattr(DirectCollection, method, None)
     assert (
         filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
     )
@@ -354,7 +354,7 @@ def test_counts_by_index_look_at_no_document(filled, monkeypatch):
     )
 
 
-def test_what_is_of_a_wrong_type(adapter):
+def test_wrong_argument_types_are_rejected(adapter):
     process = add(adapter)
     before = stored(adapter, process)
     for call in (

@@ -1,4 +1,4 @@
-"""Processes and specifications that stand for a document: like any others."""
+"""Processes and function specs that are loaded lazily from a document behave like plain ones."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ DATA = SimpleNamespace(sequence=SimpleNamespace(next=itertools.count(1).__next__
 
 
 def document_of(process):
-    """What the database would hold of a process, but for its attributes."""
+    """The document that the database would store for a process, without its attributes."""
     conditions = process.spec.conditions
     gpu = dataclasses.replace(conditions.gpu, mem="1Gi")
     conditions = dataclasses.replace(conditions, cpu="5m", mem="1Mi", storage="", gpu=gpu)
@@ -37,11 +37,11 @@ def document_of(process):
     return Document(new.id, new.fields)
 
 
-def all_read(made):
-    """The same values on an object that stands for no document."""
+def materialized(made):
+    """A plain object with the same values, not backed by a document."""
     values = {each.name: getattr(made, each.name) for each in dataclasses.fields(made)}
     if isinstance(made, Process):
-        values["spec"] = all_read(made.spec)
+        values["spec"] = materialized(made.spec)
     return type(made)(**values)
 
 
@@ -59,7 +59,7 @@ def stored(process=FULL, attributes=()):
     return stored_process(document_of(process), list(attributes))
 
 
-def test_values_are_made_when_they_are_looked_at_and_then_once():
+def test_fields_are_built_on_first_access_and_cached():
     process = stored()
     assert set(vars(process)) == set()
     assert process.spec.args == [1] and process.spec is process.spec
@@ -75,7 +75,7 @@ def test_values_are_made_when_they_are_looked_at_and_then_once():
     )
 
 
-def test_what_is_set_is_kept():
+def test_assigned_fields_are_kept():
     process = stored()
     process.errors = ["mine"]
     process.state = 3
@@ -94,21 +94,21 @@ COPIES = [
 
 
 @given(objects(Process), st.lists(objects(Attribute), max_size=2), st.sampled_from(COPIES))
-def test_it_is_like_any_other_process(process, attributes, copied):
+def test_lazy_process_behaves_like_plain_process(process, attributes, copied):
     document = document_of(process)
-    check_like(lambda: stored_process(document, attributes), copied)
+    check_behaves_like_plain(lambda: stored_process(document, attributes), copied)
     other = dataclasses.replace(process, errors=[*process.errors, "one more"])
     assert stored_process(document, attributes) != other
 
 
 @given(objects(Process), st.sampled_from(COPIES))
-def test_so_is_a_specification(process, copied):
+def test_lazy_spec_behaves_like_plain_spec(process, copied):
     document = document_of(process)
-    check_like(lambda: stored_process(document).spec, copied)
+    check_behaves_like_plain(lambda: stored_process(document).spec, copied)
 
 
-def check_like(make, copied):
-    plain = all_read(make())
+def check_behaves_like_plain(make, copied):
+    plain = materialized(make())
     for act in (repr, dataclasses.asdict, type(plain).to_dict, type(plain).to_json, copied):
         assert act(make()) == act(plain)
     assert make() == plain == make()
@@ -124,13 +124,13 @@ def test_copies_share_nothing(copied):
     assert (process.spec.args, process.input) == ([1], [2])
 
 
-def test_copies_have_no_document():
+def test_copies_are_fully_materialized():
     for copied in COPIES:
         other = copied(stored())
         assert set(vars(other)) == {each.name for each in dataclasses.fields(Process)}
 
 
-def test_other_names_are_attribute_errors():
+def test_unknown_attribute_raises_attribute_error():
     for subject in (stored(), Process(), Process.__new__(Process)):
         with pytest.raises(AttributeError, match="'Process' object has no attribute 'nothing'"):
             _ = subject.nothing
@@ -138,7 +138,7 @@ def test_other_names_are_attribute_errors():
         _ = Process.__new__(Process).spec
 
 
-def test_a_field_that_the_document_lacks_is_told_each_time():
+def test_field_missing_from_document_raises_on_every_access():
     process = stored_process(Document("x", {"spec": "text"}))
     for _ in range(2):
         with pytest.raises(AttributeError, match="'x' has no 'state'"):
@@ -147,7 +147,7 @@ def test_a_field_that_the_document_lacks_is_told_each_time():
             _ = process.spec.args
 
 
-def test_threads_see_one_value():
+def test_concurrent_first_access_returns_same_object():
     for _ in range(50):
         process = stored()
         specs = run_threads(lambda _, process=process: process.spec, 4)

@@ -1,4 +1,4 @@
-"""handle_timeouts: which processes are past their deadlines, and what becomes of them."""
+"""handle_timeouts: which processes are past their deadlines, and how they are handled."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def running(adapter, **fields):
 
 
 @pytest.mark.parametrize("maxretries", [-1, -7, 0, 1, 2])
-def test_one_that_runs_too_long_is_tried_again_as_often_as_it_may_be(adapter, maxretries):
+def test_exec_timeout_retries_up_to_maxretries(adapter, maxretries):
     process = running(adapter, maxexectime=10, maxretries=maxretries)
     for tried in range(4):
         assert adapter.handle_timeouts(process.execdeadline) == 0  # at the deadline, not past it
@@ -57,20 +57,20 @@ def test_one_that_runs_too_long_is_tried_again_as_often_as_it_may_be(adapter, ma
     assert maxretries < 0
 
 
-def test_as_many_limits_as_processes(adapter):
+def test_timeouts_with_a_different_limit_per_process(adapter):
     processes = [running(adapter, maxexectime=100 + n) for n in range(30)]
     assert adapter.handle_timeouts(processes[19].execdeadline) == 19
     assert adapter.handle_timeouts(processes[-1].execdeadline + SECOND) == 11
 
 
 @pytest.mark.parametrize("maxexectime", [-1, 0])
-def test_one_without_a_limit_runs_for_ever(adapter, maxexectime):
+def test_process_without_maxexectime_never_times_out(adapter, maxexectime):
     process = running(adapter, maxexectime=maxexectime)
     assert adapter.handle_timeouts(now() + 10**6 * SECOND) == 0
     assert stored(adapter, process).state == RUNNING
 
 
-def test_a_deadline_that_was_set_counts(adapter):
+def test_explicit_exec_deadline_is_enforced(adapter):
     limited, never = (
         running(adapter, maxexectime=10, maxretries=-1),
         running(adapter, maxexectime=-1),
@@ -86,7 +86,7 @@ def test_a_deadline_that_was_set_counts(adapter):
 
 
 @pytest.mark.parametrize("maxwaittime", [-1, 0, 10])
-def test_one_that_waits_too_long_fails(adapter, maxwaittime):
+def test_wait_timeout_fails_process(adapter, maxwaittime):
     process = add(adapter, maxwaittime=maxwaittime, maxretries=5)
     assert adapter.handle_timeouts(process.submissiontime + 10 * SECOND) == 0
     moment = process.submissiontime + 11 * SECOND
@@ -98,21 +98,21 @@ def test_one_that_waits_too_long_fails(adapter, maxwaittime):
         assert (found.state, found.errors) == (WAITING, [])
 
 
-def test_a_retry_waits_anew(adapter):
+def test_retry_restarts_wait_deadline(adapter):
     process = running(adapter, maxwaittime=10, maxexectime=100)
-    assert adapter.handle_timeouts(process.starttime + 50 * SECOND) == 0  # it does not wait
+    assert adapter.handle_timeouts(process.starttime + 50 * SECOND) == 0  # running, not waiting
     adapter.unassign(process)
     assert adapter.handle_timeouts(process.endtime + 9 * SECOND) == 0
     assert adapter.handle_timeouts(process.endtime + 11 * SECOND) == 1
 
 
-def test_finished_ones_have_no_deadlines(adapter):
+def test_finished_process_does_not_time_out(adapter):
     process = running(adapter, maxwaittime=10, maxexectime=10)
     adapter.mark_successful(process.processid)
     assert adapter.handle_timeouts(now() + 99 * SECOND) == 0
 
 
-def test_a_graph_fails_with_its_process(adapter):
+def test_timeout_failure_fails_the_graph(adapter):
     def node(name, *dependencies, **fields):
         return spec("", nodename=name, conditions={"dependencies": list(dependencies)}, **fields)
 
@@ -135,11 +135,11 @@ def test_a_graph_fails_with_its_process(adapter):
     root = adapter.assign_process("c", "e")
     assert adapter.handle_timeouts(root.execdeadline + SECOND) == 1
     assert stored(adapter, root).state == WAITING
-    # Going back is no step that resolves a graph.
+    # Requeueing a process does not resolve its graph.
     assert adapter.get_process_graph_by_id(retried.processgraphid).state == RUNNING
 
 
-def test_several_that_look_handle_each_once(adapter):
+def test_concurrent_callers_handle_each_timeout_once(adapter):
     made = [running(adapter, maxexectime=10, maxretries=0) for _ in range(40)]
     made += [add(adapter, maxwaittime=10) for _ in range(40)]
     moment = now() + 99 * SECOND
@@ -147,14 +147,14 @@ def test_several_that_look_handle_each_once(adapter):
     assert {stored(adapter, each).state for each in made} == {FAILED}
 
 
-def test_the_time_given(adapter):
+def test_now_must_be_an_aware_datetime(adapter):
     assert adapter.handle_timeouts() == 0
     for bad in ("now", now().replace(tzinfo=None), 5):
         with pytest.raises(SchemaError):
             adapter.handle_timeouts(bad)
 
 
-def test_those_that_were_handled_are_given(adapter):
+def test_time_out_processes_returns_handled_processes(adapter):
     retried = running(adapter, maxexectime=10, maxretries=1, env={"A": "1"})
     ended = running(adapter, maxexectime=10, maxretries=0)
     waited = add(adapter, maxwaittime=5)
@@ -170,37 +170,37 @@ def test_those_that_were_handled_are_given(adapter):
     assert adapter.time_out_processes(moment) == []
 
 
-class Asked:
-    """A collection that remembers what it was asked."""
+class QueryRecorder:
+    """A collection wrapper that records its queries."""
 
     def __init__(self, collection):
-        self.collection, self.asked = collection, []
+        self.collection, self.queries = collection, []
 
     def find(self, filter):
-        self.asked.append((filter, None, None))
+        self.queries.append((filter, None, None))
         return self.collection.find(filter)
 
     def find_one(self, filter, sort):
-        self.asked.append((filter, sort, 1))
+        self.queries.append((filter, sort, 1))
         return self.collection.find_one(filter, sort)
 
 
-def test_a_look_reads_what_is_due_and_no_other(adapter):
-    """Among many that run and wait: also when their time to wait has passed since they began."""
+def test_timeout_check_reads_only_overdue_processes(adapter):
+    """Most processes are not overdue, including running ones whose wait deadline has passed."""
     for number in range(600):
         running(adapter, maxexectime=1000 + number % 3, maxwaittime=5)
         add(adapter, maxwaittime=2000)
     moment = now() + 100 * SECOND
     for due in range(2):
-        processes = Asked(adapter._data.processes)
+        processes = QueryRecorder(adapter._data.processes)
         data = SimpleNamespace(processes=processes)
         assert (
             len(list(timeouts._ran_too_long(data, moment)))
             == len(list(timeouts._waited_too_long(data, moment)))
             == due
         )
-        for filter, sort, limit in processes.asked:
-            if "maxwaittime" not in filter:  # those that run are in the index of waiting, too
+        for filter, sort, limit in processes.queries:
+            if "maxwaittime" not in filter:  # the wait deadline index has running processes too
                 plan = processes.collection.explain(filter, sort=sort, limit=limit)
                 assert (
                     plan["plan"] == "index" and plan["documents_examined"] == plan["returned"] <= 1
@@ -209,8 +209,9 @@ def test_a_look_reads_what_is_due_and_no_other(adapter):
         add(adapter, maxwaittime=50)
 
 
-def test_a_database_of_an_earlier_release(tmp_path, monkeypatch):
-    """Its processes have no indexes of deadlines: opening makes them of what is there."""
+def test_opening_older_database_builds_deadline_indexes(tmp_path, monkeypatch):
+    """An older database has no deadline indexes. Opening it builds them from the stored
+    processes."""
     config = Config(data_dir=str(tmp_path / "db"), storage_mode="persistent")
     layout = LAYOUTS["processes"]
     known = tuple(index for index in layout.indexes if not index.name.startswith("exec"))

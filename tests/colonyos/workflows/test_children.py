@@ -1,4 +1,4 @@
-"""Processes that an executor adds to the workflow that it works on."""
+"""Child processes that an executor adds to the workflow it is running."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ def adapter(adapter):
 
 
 def workflow(adapter, *nodes):
-    """A graph of which the first node runs; it, and the processes by nodename."""
+    """Add a workflow and assign its first node. Return the graph id and the process ids by
+    nodename."""
     graph = adapter.add_workflow("c", WorkflowSpec("c", list(nodes)), "i", "n")
     assert adapter.assign_process("c", "e").spec.nodename == nodes[0].nodename
     return graph.processgraphid, {
@@ -40,7 +41,7 @@ def workflow(adapter, *nodes):
 
 
 def run_all(adapter):
-    """Who runs in which order, and with which input."""
+    """Run all processes and return their (nodename, input) in execution order."""
     ran = []
     while (process := adapter.assign_process("c", "e")) is not None:
         ran.append((process.spec.nodename, process.input))
@@ -48,7 +49,7 @@ def run_all(adapter):
     return ran
 
 
-def test_a_child_beside_the_others(adapter):
+def test_add_child_as_sibling_of_existing_children(adapter):
     graph, ids = workflow(adapter, node("a"), node("b", "a"))
     process = Process.create(spec("other", nodename="new", env={"A": "1"}))
     made = []
@@ -74,13 +75,13 @@ def test_a_child_beside_the_others(adapter):
         {"A": "1"},
     )
     assert child.spec.conditions.colonyname == "c" and process.spec.conditions.colonyname == "other"
-    assert adapter.assign_process("c", "e") is None  # it waits
+    assert adapter.assign_process("c", "e") is None  # the child waits for its parent
     adapter.close_successful(ids["a"], ["a"])
     assert run_all(adapter) == [("b", ["a"]), ("new", ["a"])]
     assert adapter.get_process_graph_by_id(graph).state == SUCCESS
 
 
-def test_a_child_that_another_waits_for(adapter):
+def test_add_child_as_parent_of_existing_process(adapter):
     graph, ids = workflow(adapter, node("a"), node("b", "a"), node("root", priority=-1))
     for child in ("b", "root"):
         adapter.add_child(graph, ids["a"], ids[child], Process.create(node(f"new {child}")), "e")
@@ -96,7 +97,7 @@ def test_a_child_that_another_waits_for(adapter):
     assert adapter.get_process_graph_by_id(graph).state == SUCCESS
 
 
-def test_a_child_in_between(adapter):
+def test_insert_child_between_parent_and_its_children(adapter):
     graph, ids = workflow(adapter, node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c"))
     for name in ("first", "second"):
         adapter.add_child(graph, ids["a"], "", Process.create(node(name)), "e", True)
@@ -110,24 +111,24 @@ def test_a_child_in_between(adapter):
     ]
 
 
-def test_what_is_refused_changes_nothing(adapter):
+def test_rejected_add_child_changes_nothing(adapter):
     graph, ids = workflow(adapter, node("a"), node("b", "a"))
     other, its = workflow(adapter, node("x"))
     new = Process.create(node("new"))
-    refused = [
+    rejected = [
         (NotFoundError, ("absent", ids["a"], "", new, "e")),
         (NotFoundError, (graph, "absent", "", new, "e")),
         (NotFoundError, (other, ids["a"], "", new, "e")),
         (NotFoundError, (graph, ids["a"], its["x"], new, "e")),
         (ProcessStateError, (graph, ids["a"], "", new, "another")),
-        (ProcessStateError, (graph, ids["b"], "", new, "e")),  # it waits
-        (ProcessStateError, (graph, ids["a"], ids["a"], new, "e")),  # it runs
+        (ProcessStateError, (graph, ids["b"], "", new, "e")),  # the parent is waiting
+        (ProcessStateError, (graph, ids["a"], ids["a"], new, "e")),  # the child is running
         (DuplicateKeyError, (graph, ids["a"], "", Process(ids["b"], spec=node("new")), "e")),
         (SchemaError, (graph, ids["a"], "", None, "e")),
         (SchemaError, (graph, ids["a"], "", Process.create(node("new", args=[{1}])), "e")),
         (SchemaError, (graph, ids["a"], None, new, "e")),
     ]
-    for error, arguments in refused:
+    for error, arguments in rejected:
         with pytest.raises(error):
             adapter.add_child(*arguments)
     assert adapter.count_processes() == 3
@@ -137,8 +138,8 @@ def test_what_is_refused_changes_nothing(adapter):
         adapter.add_child(graph, ids["a"], "", new, "e")
 
 
-def test_a_child_beside_the_end_of_its_parent(adapter):
-    """Either it comes in time, and runs, or it is refused."""
+def test_add_child_concurrent_with_closing_its_parent(adapter):
+    """The child is either added in time and runs, or is rejected."""
     for _ in range(15):
         graph, ids = workflow(adapter, node("a"))
         new = Process.create(node("new"))

@@ -1,4 +1,4 @@
-"""Cron expressions, against a plain walk over the seconds, and what robfig/cron's own tests say."""
+"""Cron expressions, checked against a brute-force search and the test cases of robfig/cron."""
 
 from __future__ import annotations
 
@@ -27,36 +27,38 @@ def at(text, zone=UTC):
     return datetime.fromisoformat(text).replace(tzinfo=zone)
 
 
-def allows(field, place, value):
-    """Whether a field allows a value, read from its text anew each time."""
-    names = MONTHS if place == 4 else DAYS if place == 5 else []
-    numbers = {name: str(number + LOWEST[place]) for number, name in enumerate(names)}
+def allows(field, position, value):
+    """Whether a field allows a value. Parses the field on every call."""
+    names = MONTHS if position == 4 else DAYS if position == 5 else []
+    numbers = {name: str(number + LOWEST[position]) for number, name in enumerate(names)}
     for part in field.lower().split(","):
         span, _, step = part.partition("/")
         low, _, high = span.partition("-")
         if low in ("*", "?"):
-            first, last = LOWEST[place], HIGHEST[place]
+            first, last = LOWEST[position], HIGHEST[position]
         else:
             first = int(numbers.get(low, low))
-            last = int(numbers.get(high, high)) if high else HIGHEST[place] if step else first
+            last = int(numbers.get(high, high)) if high else HIGHEST[position] if step else first
         if first <= value <= last and (value - first) % int(step or 1) == 0:
             return True
     return False
 
 
 def matches(expression, wall):
-    """Whether an expression matches what a clock on the wall shows."""
+    """Whether an expression matches a wall-clock time."""
     fields = expression.split()
     shown = (wall.second, wall.minute, wall.hour, wall.day, wall.month, wall.isoweekday() % 7)
     ok = [allows(*each) for each in zip(fields, range(6), shown)]
     stars = any(
-        part in ("*", "?", "*/1", "?/1") for place in (3, 5) for part in fields[place].split(",")
+        part in ("*", "?", "*/1", "?/1")
+        for position in (3, 5)
+        for part in fields[position].split(",")
     )
     return all(ok[:3]) and ok[4] and ((ok[3] and ok[5]) if stars else (ok[3] or ok[5]))
 
 
-def walked(expression, now, seconds):
-    """The first match within so many seconds, by trying each of them; None without one."""
+def brute_force_next(expression, now, seconds):
+    """The first match within `seconds`, found by trying every second, or None."""
     moment = now.astimezone(UTC).replace(microsecond=0)
     for _ in range(seconds):
         moment += SECOND
@@ -66,13 +68,13 @@ def walked(expression, now, seconds):
 
 
 @st.composite
-def fields(draw, place):
+def fields(draw, position):
     """The text of one field."""
-    low, high = LOWEST[place], HIGHEST[place]
+    low, high = LOWEST[position], HIGHEST[position]
 
     def number():
         value = draw(st.integers(low, high))
-        names = MONTHS if place == 4 else DAYS if place == 5 else []
+        names = MONTHS if position == 4 else DAYS if position == 5 else []
         if names and draw(st.booleans()):
             return value, draw(st.sampled_from([str.lower, str.upper, str.title]))(
                 names[value - low]
@@ -94,15 +96,15 @@ def fields(draw, place):
     return ",".join(part() for _ in range(draw(st.sampled_from([1, 1, 2, 3]))))
 
 
-EXPRESSIONS = st.tuples(*(fields(place) for place in range(6))).map(" ".join)
-CHANGES = {  # moments (UTC) at which clocks were changed, by zone
+EXPRESSIONS = st.tuples(*(fields(position) for position in range(6))).map(" ".join)
+CHANGES = {  # times (UTC) of clock changes, by time zone
     "UTC": ["2024-02-29T00:00:00", "2023-12-31T23:59:00"],
     "America/New_York": ["2012-03-11T07:00:00", "2012-11-04T06:00:00"],
     "Europe/Stockholm": ["2026-03-29T01:00:00", "2026-10-25T01:00:00"],
     "America/Sao_Paulo": ["2018-11-04T03:00:00", "2018-02-18T02:00:00"],  # at midnight
     "Australia/Lord_Howe": ["2024-10-05T15:30:00", "2024-04-06T15:00:00"],  # by half an hour
     "Pacific/Apia": ["2011-12-30T10:00:00"],  # by a day
-    "America/Toronto": ["1919-03-31T04:30:00"],  # from half past eleven to half past midnight
+    "America/Toronto": ["1919-03-31T04:30:00"],  # from 23:30 to 00:30
     "Asia/Kolkata": ["2024-06-30T18:30:00"],
 }
 MOMENTS = st.sampled_from(
@@ -124,7 +126,7 @@ MOMENTS = st.sampled_from(
 def test_the_next_match_is_the_first_second_that_matches(expression, moment, micros):
     moment = moment.replace(microsecond=micros)
     found = next_run(expression, moment)
-    expected = walked(expression, moment, 7200)
+    expected = brute_force_next(expression, moment, 7200)
     if expected is not None:
         assert found == expected
     else:
@@ -135,7 +137,7 @@ def test_the_next_match_is_the_first_second_that_matches(expression, moment, mic
 
 
 @given(
-    st.tuples(*(fields(place) for place in (3, 4, 5))),
+    st.tuples(*(fields(position) for position in (3, 4, 5))),
     st.datetimes(datetime(1999, 1, 1), datetime(2101, 1, 1)),
 )
 def test_the_next_day_is_the_first_day_that_matches(days, now):
@@ -192,11 +194,11 @@ ROBFIG = [
 
 
 @pytest.mark.parametrize("now, expression, expected", ROBFIG)
-def test_what_robfig_cron_says(now, expression, expected):
+def test_next_run_matches_robfig_cron_test_cases(now, expression, expected):
     start, end = (datetime.fromisoformat(text) for text in (now, expected))
     start, end = (time if time.tzinfo else time.replace(tzinfo=UTC) for time in (start, end))
     assert next_run(expression, start) == end
-    if "TZ=" in expression:  # now's own zone makes no difference then
+    if "TZ=" in expression:  # TZ= overrides the time zone of now
         assert next_run(expression, start.astimezone(ZoneInfo("Asia/Tokyo"))) == end
 
 
@@ -213,7 +215,7 @@ def test_what_robfig_cron_says(now, expression, expected):
     ],
 )
 @given(st.datetimes(datetime(1990, 1, 1), datetime(2090, 1, 1)))
-def test_words_for_usual_expressions(word, fields, now):
+def test_predefined_schedules_equal_their_expressions(word, fields, now):
     now = now.replace(tzinfo=ZoneInfo("Europe/Stockholm"))
     assert next_run(word, now) == next_run(fields, now)
 
@@ -222,7 +224,7 @@ def test_words_for_usual_expressions(word, fields, now):
     ("1h30m", 5400), ("1s", 1), ("90m", 5400), ("1.5h", 5400), (".5m", 30), ("1.m", 60), ("1h0m1s", 3601), ("2000ms", 2),
     ("1.999s", 1), ("500ms", 1), ("1ns", 1), ("1us", 1), ("1µs", 1), ("0", 1), ("0s", 1), ("-1h", 1), ("+1h", 3600),
 ])  # fmt: skip
-def test_every(text, seconds):
+def test_every_adds_duration_in_whole_seconds(text, seconds):
     now = at("2026-01-01T00:00:10.999999")
     assert next_run(f"@every {text}", now) == at("2026-01-01T00:00:10") + timedelta(seconds=seconds)
     assert next_run(f"TZ=Asia/Tokyo @every {text}", now) == next_run(f"@every {text}", now)
@@ -231,16 +233,17 @@ def test_every(text, seconds):
 @pytest.mark.parametrize(
     "expression", ["0 0 0 31 2 *", "0 0 0 30 feb ?", "0 0 0 31 4,6,9,11 *", "0 0 0 31/2 4 ?"]
 )
-def test_what_never_comes_is_zero_time(expression):
+def test_expression_that_never_matches_returns_zero_time(expression):
     assert next_run(expression, at("2026-01-01T00:00:00")) == ZERO_TIME
 
 
-def test_five_years_ahead_and_no_more():
+def test_search_stops_after_five_years():
     assert next_run("0 0 0 29 2 *", at("2099-03-01T00:00:00")) == at("2104-02-29T00:00:00")
-    assert next_run("0 0 0 29 2 *", at("2096-03-01T00:00:00")) == ZERO_TIME  # 2100 is no leap year
+    # 2100 is not a leap year.
+    assert next_run("0 0 0 29 2 *", at("2096-03-01T00:00:00")) == ZERO_TIME
 
 
-def test_the_ends_of_time():
+def test_next_run_at_datetime_limits():
     assert next_run("0 0 0 1 1 *", at("9999-06-01T00:00:00")) == ZERO_TIME
     assert next_run("* * * 30 12 *", at("9999-12-29T00:00:00")) == at("9999-12-30T00:00:00")
     assert next_run("* * * * * *", ZERO_TIME) == ZERO_TIME + SECOND
@@ -261,19 +264,19 @@ def test_the_ends_of_time():
     ("@every 2562047h47m16.854775808s", "too long"), ("TZ=UTC", "follows"), ("TZ=No/Where * * * * * *", "time zone"),
     ("TZ=../UTC * * * * * *", "time zone"), ("TZ=/etc/passwd * * * * * *", "time zone"), ("TZ=America * * * * * *", "time zone"),
 ])  # fmt: skip
-def test_bad_expressions_say_where(expression, named):
+def test_invalid_expression_error_names_the_cause(expression, named):
     with pytest.raises(QueryError, match=f"cron expression: .*{named}"):
         next_run(expression, at("2026-01-01T00:00:00"))
 
 
 @pytest.mark.parametrize("expression", [None, 5, b"* * * * * *", ["* * * * * *"]])
-def test_expressions_are_text(expression):
+def test_expression_must_be_a_string(expression):
     with pytest.raises(QueryError, match="wants text"):
         next_run(expression, at("2026-01-01T00:00:00"))
 
 
 @pytest.mark.parametrize("now", [datetime(2026, 1, 1), "2026-01-01", 5])
-def test_now_is_an_aware_time(now):
+def test_now_must_be_an_aware_datetime(now):
     for cron in (
         Cron(cronexpression="* * * * * *"),
         Cron(interval=5),
@@ -285,7 +288,7 @@ def test_now_is_an_aware_time(now):
         Cron().has_expired(now)
 
 
-def test_without_now_it_is_now():
+def test_now_defaults_to_current_time():
     before = datetime.now(UTC)
     runs = [Cron(cronexpression="* * * * * *").next_run(), Cron(interval=1).next_run()]
     after = datetime.now(UTC)
@@ -296,7 +299,7 @@ def test_without_now_it_is_now():
     )
 
 
-def test_an_interval_goes_before_the_expression():
+def test_interval_takes_precedence_over_expression():
     now = at("2026-01-01T00:00:00.250")
     cron = Cron(interval=90, cronexpression="no expression")
     assert cron.next_run(now) == now + timedelta(seconds=90)
@@ -310,7 +313,7 @@ def test_an_interval_goes_before_the_expression():
             Cron(interval=seconds).next_run(now)
 
 
-def test_a_random_moment_of_the_interval():
+def test_random_picks_a_second_within_the_interval():
     now = at("2026-01-01T00:00:00.250")
     waits = [Cron(interval=5, random=True).next_run(now) - now for _ in range(500)]
     assert set(waits) == {timedelta(seconds=second) for second in range(5)}

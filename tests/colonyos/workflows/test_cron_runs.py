@@ -1,4 +1,4 @@
-"""What the server does with crons: starting what is due."""
+"""run_crons and run_cron: starting the workflows of crons."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ MINUTE = timedelta(minutes=1)
 
 
 def a_spec(colonyname="c", **dependencies):
-    """dependencies: by nodename."""
+    """A workflow spec as JSON. Each keyword maps a nodename to its parents."""
     return WorkflowSpec(
         colonyname=colonyname,
         functionspecs=[
@@ -58,8 +58,8 @@ def added(adapter, name="cron", interval=60, spec=None, **fields):
     return name
 
 
-def started(adapter, name="cron", **fields):
-    """A cron that has been looked at: its first run is due a minute after START."""
+def scheduled(adapter, name="cron", **fields):
+    """Add a cron and check it once, so its first run is due a minute after START."""
     added(adapter, name, **fields)
     assert adapter.run_crons(START) == []
     return name
@@ -70,15 +70,15 @@ def nodes(adapter, graph):
     return {each.spec.nodename: each for each in processes}
 
 
-def test_the_first_look_only_sets_the_time(adapter):
-    id = started(adapter)
+def test_first_check_only_schedules_next_run(adapter):
+    id = scheduled(adapter)
     cron = adapter.get_cron_by_id(id)
     assert (cron.nextrun, cron.lastrun, cron.prevprocessgraphid) == (START + MINUTE, ZERO_TIME, "")
     assert adapter.count_waiting_process_graphs() == 0
 
 
-def test_a_cron_starts_past_its_time(adapter):
-    id = started(adapter)
+def test_cron_starts_after_its_next_run_time(adapter):
+    id = scheduled(adapter)
     assert adapter.run_crons(START + MINUTE) == []
     later = START + MINUTE + timedelta(seconds=1)
     [graph] = adapter.run_crons(later)
@@ -99,8 +99,8 @@ def test_a_cron_starts_past_its_time(adapter):
     assert len(adapter.run_crons(later + 2 * MINUTE)) == 1
 
 
-def test_starting_is_one_step(adapter):
-    id, graphs = started(adapter), []
+def test_starting_a_cron_is_one_transaction(adapter):
+    id, graphs = scheduled(adapter), []
     changed = changes_of_one_step(
         adapter, lambda: graphs.extend(adapter.run_crons(START + 2 * MINUTE))
     )
@@ -111,27 +111,27 @@ def test_starting_is_one_step(adapter):
     }
 
 
-def test_an_expression_says_when(adapter):
-    id = started(adapter, interval=-1, cronexpression="0 30 4 * * *")
+def test_expression_determines_next_run(adapter):
+    id = scheduled(adapter, interval=-1, cronexpression="0 30 4 * * *")
     assert adapter.get_cron_by_id(id).nextrun == START.replace(hour=4, minute=30)
     assert len(adapter.run_crons(START.replace(hour=4, minute=31))) == 1
     assert adapter.get_cron_by_id(id).nextrun == START.replace(day=2, hour=4, minute=30)
 
 
-def test_the_zone_of_now_is_that_of_expressions(adapter):
+def test_expression_uses_time_zone_of_now(adapter):
     id = added(adapter, interval=-1, cronexpression="0 30 4 * * *")
     adapter.run_crons(START.astimezone(timezone(timedelta(hours=2))))
     assert adapter.get_cron_by_id(id).nextrun == START.replace(hour=2, minute=30)
 
 
-def test_a_cron_that_never_comes_is_never_started(adapter):
-    id = started(adapter, interval=-1, cronexpression="0 0 0 30 2 *")
+def test_cron_that_never_matches_is_never_started(adapter):
+    id = scheduled(adapter, interval=-1, cronexpression="0 0 0 30 2 *")
     assert adapter.get_cron_by_id(id).nextrun == ZERO_TIME
     assert adapter.run_crons(START + timedelta(days=3000)) == []
 
 
-def test_the_leaves_output_is_the_roots_input(adapter):
-    id = started(adapter, spec=a_spec(a="", b="", z="ab", y="a", x="b"))
+def test_previous_leaf_output_becomes_root_input(adapter):
+    id = scheduled(adapter, spec=a_spec(a="", b="", z="ab", y="a", x="b"))
     [graph] = adapter.run_crons(START + 2 * MINUTE)
     first = nodes(adapter, graph)
     assert all(each.input == [] for each in first.values())
@@ -145,8 +145,8 @@ def test_the_leaves_output_is_the_roots_input(adapter):
     assert adapter.get_cron_by_id(id).prevprocessgraphid == graph.processgraphid
 
 
-def test_processes_that_are_gone_put_out_nothing(adapter):
-    started(adapter, spec=a_spec(a="", b="a", c="a"))
+def test_removed_processes_contribute_no_output(adapter):
+    scheduled(adapter, spec=a_spec(a="", b="a", c="a"))
     [graph] = adapter.run_crons(START + 2 * MINUTE)
     first = nodes(adapter, graph)
     for name, process in first.items():
@@ -160,22 +160,22 @@ def test_processes_that_are_gone_put_out_nothing(adapter):
 
 
 @pytest.mark.parametrize(
-    "state, goes_on",
+    "state, runs_again",
     [(WAITING, False), (RUNNING, False), (SUCCESS, True), (FAILED, True), (CANCELLED, False)],
 )
-def test_a_cron_waits_for_its_previous_graph_if_it_has_to(adapter, state, goes_on):
-    id = started(adapter, waitforprevprocessgraph=True)
-    started(adapter, "hasty")
+def test_run_crons_waits_for_previous_graph_if_configured(adapter, state, runs_again):
+    id = scheduled(adapter, waitforprevprocessgraph=True)
+    scheduled(adapter, "hasty")
     first, _ = adapter.run_crons(START + 2 * MINUTE)
     adapter.set_process_graph_state(first.processgraphid, state)
     before = adapter.get_cron_by_id(id)
-    assert len(adapter.run_crons(START + 4 * MINUTE)) == 1 + goes_on
-    assert (adapter.get_cron_by_id(id) == before) is not goes_on
+    assert len(adapter.run_crons(START + 4 * MINUTE)) == 1 + runs_again
+    assert (adapter.get_cron_by_id(id) == before) is not runs_again
     adapter.remove_process_graph_by_id(first.processgraphid)
-    assert len(adapter.run_crons(START + 4 * MINUTE)) == 1 - goes_on
+    assert len(adapter.run_crons(START + 4 * MINUTE)) == 1 - runs_again
 
 
-def test_crons_run_in_the_order_of_adding(adapter):
+def test_crons_run_in_insertion_order(adapter):
     for name in "cab":
         added(adapter, name, spec=a_spec(**{name: ""}))
     adapter.run_crons(START)
@@ -191,7 +191,7 @@ def test_crons_run_in_the_order_of_adding(adapter):
         ({"spec": a_spec("another colony")}, SchemaError),
     ],
 )
-def test_a_bad_cron_is_no_hindrance_and_stays_as_it_is(adapter, bad, error):
+def test_invalid_cron_is_unchanged_and_does_not_block_others(adapter, bad, error):
     added(adapter, "bad", nextrun=START, **bad)
     added(adapter, "good", nextrun=START)
     before = adapter.get_cron_by_id("bad")
@@ -202,7 +202,7 @@ def test_a_bad_cron_is_no_hindrance_and_stays_as_it_is(adapter, bad, error):
     assert adapter.count_waiting_process_graphs() == 1
 
 
-def test_many_callers_start_each_once(adapter):
+def test_concurrent_callers_start_each_cron_once(adapter):
     for number in range(20):
         added(adapter, f"{number}")
     for round in range(5):
@@ -213,20 +213,20 @@ def test_many_callers_start_each_once(adapter):
 
 
 def test_a_removed_cron_is_not_started(adapter):
-    adapter.remove_cron_by_id(started(adapter))
+    adapter.remove_cron_by_id(scheduled(adapter))
     assert adapter.run_crons(START + 2 * MINUTE) == []
 
 
-def test_a_naive_time_is_refused(adapter):
+def test_naive_datetime_is_rejected(adapter):
     added(adapter)
     for run in (adapter.run_crons, adapter.run_generators):
         with pytest.raises(SchemaError, match="now"):
             run(datetime(2030, 1, 1))
 
 
-def test_one_is_run_at_once(adapter):
-    id = started(adapter)
-    other = started(adapter, "other")
+def test_run_cron_starts_immediately(adapter):
+    id = scheduled(adapter)
+    other = scheduled(adapter, "other")
     graphs = []
     changed = changes_of_one_step(
         adapter, lambda: graphs.append(adapter.run_cron(id, START + MINUTE / 2))
@@ -236,20 +236,22 @@ def test_one_is_run_at_once(adapter):
     assert cron.prevprocessgraphid == graphs[0].processgraphid
     assert (cron.lastrun, cron.nextrun) == (START + MINUTE / 2, START + MINUTE * 1.5)
     assert adapter.get_cron_by_id(other).lastrun == ZERO_TIME
-    assert len(adapter.run_crons(START + MINUTE * 1.4)) == 1  # the other, in its time
+    assert len(adapter.run_crons(START + MINUTE * 1.4)) == 1  # the other cron, on schedule
     added(adapter, "new")
-    assert adapter.run_cron("new").state == WAITING  # one that was never looked at
+    assert adapter.run_cron("new").state == WAITING  # not scheduled yet
 
 
-@pytest.mark.parametrize("state, goes_on", [(RUNNING, False), (SUCCESS, True), (CANCELLED, False)])
-def test_one_that_waits_for_its_previous_workflow_is_not_run(adapter, state, goes_on):
-    id = started(adapter, waitforprevprocessgraph=True)
+@pytest.mark.parametrize(
+    "state, runs_again", [(RUNNING, False), (SUCCESS, True), (CANCELLED, False)]
+)
+def test_run_cron_waits_for_previous_graph_if_configured(adapter, state, runs_again):
+    id = scheduled(adapter, waitforprevprocessgraph=True)
     graph = adapter.run_cron(id)
     adapter.set_process_graph_state(graph.processgraphid, state)
-    assert (adapter.run_cron(id) is not None) == goes_on
+    assert (adapter.run_cron(id) is not None) == runs_again
 
 
-def test_one_that_cannot_be_run(adapter):
+def test_run_cron_rejects_unknown_and_invalid_crons(adapter):
     added(adapter, "bad", spec="{")
     for id, error in (
         ("absent", NotFoundError),

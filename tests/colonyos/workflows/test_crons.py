@@ -1,4 +1,4 @@
-"""Crons: their records."""
+"""Storing, finding and removing crons."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_a_cron_reads_back_as_it_was_added(adapter):
     assert adapter.get_cron_by_name("c", "cron") == cron
 
 
-def test_an_empty_id_becomes_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     cron = added(adapter, checkerperiod=500)
     assert len(cron.cronid) == 64 and cron.checkerperiod == 500
     found = adapter.get_cron_by_id(cron.cronid)
@@ -62,7 +62,7 @@ def test_id_and_name_are_unique(adapter):
     assert len(adapter.find_all_crons()) == 2
 
 
-def test_of_many_of_one_name_one_is_added(adapter):
+def test_concurrent_adds_of_same_name_have_one_winner(adapter):
     def add(number):
         won = []
         for name in range(20):
@@ -85,7 +85,7 @@ def test_absent_crons_are_none(adapter):
     assert adapter.get_cron_by_name("other", "cron") is None
 
 
-def test_an_update_sets_three_fields(adapter):
+def test_update_sets_run_times_and_previous_graph(adapter):
     cron = added(adapter, cronid="id", interval=7)
     other = added(adapter, "other")
     then = datetime(2030, 1, 2, 3, 4, 5, 678901, tzinfo=timezone.utc)
@@ -101,7 +101,7 @@ def test_an_update_of_an_absent_cron_does_nothing(adapter):
     assert adapter.find_all_crons() == []
 
 
-def test_crons_are_listed_in_the_order_of_adding(adapter):
+def test_crons_are_listed_in_insertion_order(adapter):
     for name in "cab":
         added(adapter, name, cronid=f"{name}1")
         added(adapter, name, "other", cronid=f"{name}2")
@@ -114,7 +114,7 @@ def test_crons_are_listed_in_the_order_of_adding(adapter):
     assert adapter.get_crons("none") == []
 
 
-def test_count_caps_the_list(adapter):
+def test_count_limits_the_result(adapter):
     for name in "abc":
         added(adapter, name)
     assert [each.name for each in adapter.find_crons_by_colony_name("c", 2)] == ["a", "b"]

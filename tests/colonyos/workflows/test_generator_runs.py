@@ -1,4 +1,5 @@
-"""What the server does with generators: packing, and submitting what is due."""
+"""pack_generator and run_generators: queueing arguments and submitting the workflows that are
+due."""
 
 from __future__ import annotations
 
@@ -61,7 +62,7 @@ def given(adapter, graph):
     return {each.spec.nodename: each.spec.args for each in processes}
 
 
-def test_packing_adds_an_arg_and_notes_the_first(adapter):
+def test_pack_adds_arg_and_records_first_pack_time(adapter):
     id, before = added(adapter, colonyname="colony"), now()
     pack(adapter, id, "1")
     first = adapter.get_generator_by_id(id).firstpack
@@ -79,7 +80,7 @@ def test_packing_adds_an_arg_and_notes_the_first(adapter):
     assert adapter.count_generator_args("absent") == 0
 
 
-def test_a_workflow_is_submitted_for_each_trigger_of_args(adapter):
+def test_one_workflow_is_submitted_per_trigger_count(adapter):
     id = added(adapter)
     pack(adapter, id, *"1234567")
     moment = now()
@@ -100,7 +101,7 @@ def test_a_workflow_is_submitted_for_each_trigger_of_args(adapter):
     assert adapter.run_generators() == []
 
 
-def test_packing_and_submitting_are_one_step_each(adapter):
+def test_pack_and_submit_are_one_transaction_each(adapter):
     id = added(adapter)
     changed = changes_of_one_step(adapter, lambda: adapter.pack_generator(id, "1"))
     assert changed["generators"] == {id} and len(changed["generatorargs"]) == 1
@@ -124,7 +125,7 @@ def test_nothing_is_submitted_below_the_trigger(adapter):
     assert adapter.get_generator_by_id(id).lastrun == ZERO_TIME
 
 
-def test_all_args_go_into_one_workflow_when_the_time_is_over(adapter):
+def test_timeout_submits_all_args_in_one_workflow(adapter):
     id = added(adapter, timeout=10)
     pack(adapter, id, "1", "2")
     first = adapter.get_generator_by_id(id).firstpack
@@ -139,7 +140,7 @@ def test_all_args_go_into_one_workflow_when_the_time_is_over(adapter):
     assert given(adapter, graph)["a"] == ["3"]
 
 
-def test_generators_are_apart_and_run_in_the_order_of_adding(adapter):
+def test_generators_are_independent_and_run_in_insertion_order(adapter):
     ids = [added(adapter, name, colony, trigger=1) for name, colony in (("z", "c"), ("a", "d"))]
     for id in reversed(ids):
         pack(adapter, id, f"for {id}")
@@ -149,7 +150,7 @@ def test_generators_are_apart_and_run_in_the_order_of_adding(adapter):
 
 
 @pytest.mark.parametrize("spec", ["no JSON", '{"functionspecs": []}', None])
-def test_a_bad_generator_is_no_hindrance_and_keeps_its_args(adapter, spec):
+def test_invalid_generator_keeps_its_args_and_does_not_block_others(adapter, spec):
     bad = added(adapter, "bad", trigger=1, spec=spec or a_spec("another colony"))
     good = added(adapter, "good", trigger=1)
     pack(adapter, bad, "1"), pack(adapter, good, "2")
@@ -160,7 +161,7 @@ def test_a_bad_generator_is_no_hindrance_and_keeps_its_args(adapter, spec):
     assert adapter.count_waiting_process_graphs() == 1
 
 
-def test_many_callers_submit_each_once(adapter):
+def test_concurrent_callers_submit_each_batch_once(adapter):
     for name in "xyz":
         added(adapter, name, trigger=5)
     args = [f"{number:03}" for number in range(200)]
@@ -181,7 +182,7 @@ def test_many_callers_submit_each_once(adapter):
     assert [queued(adapter, id) for id in "xyz"] == [[], [], []]
 
 
-def test_of_many_callers_one_submits_what_timed_out(adapter):
+def test_concurrent_callers_submit_timed_out_args_once(adapter):
     id = added(adapter, timeout=1)
     for round in range(20):
         pack(adapter, id, f"{round}")

@@ -48,13 +48,13 @@ def test_a_generator_reads_back_as_it_was_added(adapter):
     assert adapter.get_generator_by_name("c", "g") == generator
 
 
-def test_an_empty_id_becomes_a_new_one(adapter):
+def test_empty_id_is_generated(adapter):
     generator = added(adapter)
     assert len(generator.generatorid) == 64
     assert adapter.get_generator_by_name("c", "g").generatorid == generator.generatorid
 
 
-def test_a_new_generator_has_neither_packed_nor_run(adapter):
+def test_add_resets_first_pack_last_run_and_queue_size(adapter):
     generator = added(adapter, firstpack=now(), lastrun=now(), queuesize=7, checkerperiod=500)
     assert generator.queuesize == 7
     found = adapter.get_generator_by_id(generator.generatorid)
@@ -74,7 +74,7 @@ def test_id_and_name_are_unique(adapter):
     assert len(adapter.find_all_generators()) == 2
 
 
-def test_of_many_of_one_name_one_is_added(adapter):
+def test_concurrent_adds_of_same_name_have_one_winner(adapter):
     def add(number):
         try:
             return added(adapter, generatorid=f"{number}").generatorid
@@ -94,7 +94,7 @@ def test_absent_generators_are_none(adapter):
     assert adapter.get_generator_by_name("other", "g") is None
 
 
-def test_last_run_and_first_pack_are_now(adapter):
+def test_last_run_and_first_pack_are_set_to_current_time(adapter):
     id = added(adapter).generatorid
     before = now()
     adapter.set_generator_last_run(id)
@@ -109,7 +109,7 @@ def test_last_run_and_first_pack_are_now(adapter):
             adapter.set_generator_first_pack(absent)
 
 
-def test_generators_are_listed_in_the_order_of_adding(adapter):
+def test_generators_are_listed_in_insertion_order(adapter):
     for name in "cab":
         added(adapter, name, generatorid=f"{name}1")
         added(adapter, name, "other", generatorid=f"{name}2")
@@ -123,7 +123,7 @@ def test_generators_are_listed_in_the_order_of_adding(adapter):
     assert adapter.get_generators("none") == []
 
 
-def test_count_caps_the_list(adapter):
+def test_count_limits_the_result(adapter):
     for name in "abc":
         added(adapter, name)
     assert [each.name for each in adapter.find_generators_by_colony_name("c", 2)] == ["a", "b"]
@@ -147,7 +147,7 @@ def test_an_update_replaces_the_whole_generator(adapter):
         adapter.update_generator(a_generator("third", generatorid="absent"))
 
 
-def test_each_removal_is_one_step(adapter):
+def test_each_removal_is_one_transaction(adapter):
     added(adapter, "first", generatorid="a")
     added(adapter, "second", generatorid="b")
     args = [each.id for each in pack(adapter, "a", "1", "2")]
@@ -167,7 +167,7 @@ def test_each_removal_is_one_step(adapter):
         lambda adapter: adapter.remove_generator_by_name("c", "first"),
     ],
 )
-def test_a_generator_goes_with_its_args(adapter, remove):
+def test_removing_generator_removes_its_args(adapter, remove):
     added(adapter, "first", generatorid="a")
     added(adapter, "second", generatorid="b")
     pack(adapter, "a", "1", "2")
@@ -178,7 +178,7 @@ def test_a_generator_goes_with_its_args(adapter, remove):
     remove(adapter)
 
 
-def test_a_colony_s_generators_go_with_their_args(adapter):
+def test_removing_generators_by_colony_removes_their_args(adapter):
     added(adapter, "first", generatorid="a")
     added(adapter, "second", generatorid="b")
     added(adapter, "first", "other", generatorid="o")
@@ -190,7 +190,7 @@ def test_a_colony_s_generators_go_with_their_args(adapter):
     assert [queued(adapter, id) for id in "abo"] == [[], [], ["3"]]
 
 
-def test_generators_and_their_args_go_with_the_colony(adapter):
+def test_removing_colony_removes_generators_and_args(adapter):
     adapter.add_colony(Colony(name="c"))
     added(adapter, generatorid="a")
     added(adapter, colonyname="other", generatorid="o")
@@ -202,7 +202,7 @@ def test_generators_and_their_args_go_with_the_colony(adapter):
     assert [queued(adapter, id) for id in ("a", "nobody's", "o")] == [[], [], ["3"]]
 
 
-def test_args_are_a_queue(adapter):
+def test_args_are_returned_in_fifo_order(adapter):
     pack(adapter, "g", *"cab")
     pack(adapter, "other", "x")
     assert queued(adapter, "g") == ["c", "a", "b"]
@@ -230,7 +230,7 @@ def test_arg_ids_are_unique(adapter):
     assert adapter.count_generator_args("other") == 0
 
 
-def test_args_are_removed_alone_by_generator_and_by_colony(adapter):
+def test_args_are_removed_by_id_generator_and_colony(adapter):
     first, _ = pack(adapter, "g", "1", "2")
     pack(adapter, "h", "3", colonyname="other")
     pack(adapter, "i", "4", colonyname="other")
@@ -252,7 +252,7 @@ def test_a_queue_is_read_by_its_index(adapter):
     assert plan["documents_examined"] <= 6
 
 
-def test_threads_pack_without_losing_any(adapter):
+def test_concurrent_packs_lose_no_args(adapter):
     run_threads(lambda number: pack(adapter, "g", *(f"{number}:{n:02}" for n in range(50))), 8)
     args = queued(adapter, "g")
     assert len(args) == 400

@@ -1,4 +1,4 @@
-"""Nodes and edges of a process graph, for those who draw it."""
+"""draw_process_graph: the nodes and edges for displaying a process graph."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ def node(name, *dependencies):
 
 def drawn(adapter, *nodes):
     graph = adapter.add_workflow("c", WorkflowSpec("c", list(nodes)))
-    whole = adapter.draw_process_graph(graph.processgraphid)
-    assert whole.processids == graph.processids
-    return whole, {each.data.label: each for each in whole.nodes}
+    drawing = adapter.draw_process_graph(graph.processgraphid)
+    assert drawing.processids == graph.processids
+    return drawing, {each.data.label: each for each in drawing.nodes}
 
 
-def test_a_diamond_with_a_way_around(adapter):
+def test_layout_of_diamond_with_shortcut_edge(adapter):
     graph, nodes = drawn(
         adapter, node("a"), node("b", "a"), node("c", "a"), node("d", "b", "c", "a"), node("alone")
     )
@@ -51,7 +51,7 @@ def test_a_diamond_with_a_way_around(adapter):
     assert ProcessGraph.from_json(graph.to_json()) == graph
 
 
-def test_states_show(adapter):
+def test_running_process_changes_node_color_and_animates_edges(adapter):
     adapter.add_executor(
         Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
     )
@@ -66,7 +66,7 @@ def test_states_show(adapter):
     )
 
 
-def test_what_is_not_there(adapter):
+def test_missing_and_empty_graphs(adapter):
     assert adapter.draw_process_graph("absent") is None
     empty = ProcessGraph.create("c")
     adapter.add_process_graph(empty)
@@ -76,7 +76,7 @@ def test_what_is_not_there(adapter):
         adapter.draw_process_graph(None)
 
 
-def test_processes_that_retention_has_removed(adapter):
+def test_removed_processes_are_omitted(adapter):
     graph, nodes = drawn(adapter, node("a"), node("b", "a"))
     adapter.remove_process_by_id(nodes["a"].id)
     left = adapter.draw_process_graph(graph.processgraphid)

@@ -1,4 +1,4 @@
-"""Process graphs beside their storage: any object with four methods; copies go without it."""
+"""A process graph accepts any object with four methods as its storage. Copies have no storage."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from velocity.py.colonyos import (
     ProcessStateError,
 )
 
-# a is the parent of b and c, which are those of d.
+# a is the parent of b and c, which are the parents of d.
 DIAMOND = {"a": ("", "bc"), "b": ("a", "d"), "c": ("a", "d"), "d": ("bc", "")}
 
 
 class Memory:
-    """Processes in a dict, and what was asked and written."""
+    """A storage that keeps processes in a dict and records reads and writes."""
 
     def __init__(self, shape, states=None):
         self.processes = {
@@ -60,7 +60,7 @@ def graph(shape=DIAMOND, states=None):
     return made, memory
 
 
-def test_the_walk():
+def test_traversal_visits_each_process_once_depth_first():
     made, memory = graph()
     seen = []
     made.iterate(lambda process: seen.append(process.processid))
@@ -88,15 +88,15 @@ def test_the_walk():
         ),
     ],
 )
-def test_resolving(states, written, state):
+def test_resolve_writes_expected_changes_to_storage(states, written, state):
     made, memory = graph(states=states)
     made.resolve()
-    assert memory.read == ["a", "b", "d", "c"]  # each once
+    assert memory.read == ["a", "b", "d", "c"]  # each is read once
     assert memory.written == [*written, state]
     assert made.state == state
 
 
-def test_what_is_not_there():
+def test_missing_process_or_storage_raises():
     made, _ = graph({"a": ("", "x")})
     for walk in (made.processes, made.resolve, made.leaves, lambda: made.depth("y")):
         with pytest.raises(NotFoundError):
@@ -105,7 +105,7 @@ def test_what_is_not_there():
         ProcessGraph(rootprocessids=["a"]).processes()
 
 
-def test_loops():
+def test_cycle_ends_traversal_but_fails_depth_and_get_root():
     made, _ = graph({"a": ("b", "b"), "b": ("a", "a")})
     assert made.processes() == 2
     for line in (made.depth, made.get_root):
@@ -116,7 +116,7 @@ def test_loops():
 @pytest.mark.parametrize(
     "copied", [copy.copy, copy.deepcopy, lambda it: pickle.loads(pickle.dumps(it))]
 )
-def test_copies_go_without_the_storage(adapter, copied):
+def test_copies_have_no_storage(adapter, copied):
     made = ProcessGraph.create("c")
     made.add_root("a")
     made.set_storage(adapter)

@@ -1,4 +1,4 @@
-"""Process graphs: stored, found, counted, removed; walked and resolved, in the adapter and in a dict."""
+"""Process graphs: storing, finding, counting and removing them; traversal and resolve."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def graph_ids(graphs):
     return [each.processgraphid for each in graphs]
 
 
-def test_what_is_stored(adapter):
+def test_add_stores_only_persistent_fields(adapter):
     moment = now()
     made = graph(
         adapter,
@@ -73,7 +73,7 @@ def test_what_is_stored(adapter):
     assert adapter.get_process_graph_by_id("absent") is adapter.get_process_graph_by_id("") is None
 
 
-def test_ids(adapter):
+def test_add_validates_graph_and_generates_unique_id(adapter):
     made = graph(adapter)
     with pytest.raises(DuplicateKeyError, match="already exists"):
         adapter.add_process_graph(ProcessGraph(processgraphid=made.processgraphid, colonyname="d"))
@@ -89,7 +89,7 @@ def test_ids(adapter):
 
 @pytest.mark.parametrize("before", NAMES)
 @pytest.mark.parametrize("state", [*NAMES, 9])
-def test_states_and_their_times(adapter, before, state):
+def test_state_change_sets_start_and_end_time(adapter, before, state):
     made, moment = graph(adapter, state=before), now()
     adapter.set_process_graph_state(made.processgraphid, state)
     found = read(adapter, made)
@@ -107,7 +107,7 @@ def test_finders_and_counts(adapter, state, monkeypatch):
     made = [graph(adapter, state=state) for _ in range(3)]
     moment = now()
     monkeypatch.setattr("velocity.py.colonyos.workflows.graphs.now", lambda: moment)
-    made += [graph(adapter, state=state) for _ in range(3)]  # at one time
+    made += [graph(adapter, state=state) for _ in range(3)]  # same submission time
     monkeypatch.undo()
     graph(adapter, colony="d", state=state)
     for other in NAMES:
@@ -131,15 +131,15 @@ def test_finders_and_counts(adapter, state, monkeypatch):
         assert len(getattr(adapter, f"find_all_{NAMES[state]}_process_graphs")()) == 7
 
 
-def test_found_by_index(adapter):
+def test_graph_listing_uses_index(adapter):
     for n in range(300):
         graph(adapter, state=n % 2)
     plan = adapter._data.processgraphs.explain({"state": 0, "colonyname": "c"}, NEWEST_FIRST, 5)
     assert (plan["index"], plan["order"], plan["documents_examined"]) == (["listing"], "index", 5)
 
 
-def test_removers_take_the_graph_and_all_its_processes(adapter):
-    """In whatever state these are; of graphs that stay nothing goes."""
+def test_removing_graph_removes_all_its_processes(adapter):
+    """The processes are removed in any state. Those of other graphs are kept."""
     graphs, members = {}, {}
     for colony in ("c", "d"):
         for state in NAMES:
@@ -180,11 +180,11 @@ def test_removers_take_the_graph_and_all_its_processes(adapter):
     assert [each["targetid"] for each in adapter._data.attributes.scan()] == [outside.processid]
 
 
-# --- walking and resolving
+# --- traversal and resolve
 
 
 class Memory:
-    """A storage of processes in a dict, which counts how often each is read."""
+    """A storage that keeps processes in a dict and records each read."""
 
     def __init__(self, *processes):
         self.processes = {each.processid: each for each in processes}
@@ -205,7 +205,7 @@ class Memory:
 
 
 def shaped(edges, states, roots=None):
-    """A graph over a Memory. edges: "ab ac": a is the parent of b and c."""
+    """A graph with Memory storage. The edges ["ab", "ac"] make a the parent of b and c."""
     names = sorted({name for edge in edges for name in edge} | set(states))
     made = {
         name: Process(processid=name, state=states.get(name, WAITING), parents=[], children=[])
@@ -224,7 +224,7 @@ def shaped(edges, states, roots=None):
     return made_graph, storage
 
 
-def test_the_walk():
+def test_traversal_visits_each_process_once_depth_first():
     made, storage = shaped(["ab", "ac", "bd", "cd", "de", "xe"], {})
     order = []
     made.iterate(lambda process: order.append(process.processid))
@@ -237,7 +237,7 @@ def test_the_walk():
     assert made.get_root("e").processid == "a"
 
 
-def test_counts_of_the_walk():
+def test_graph_counts_processes_by_state():
     made, _ = shaped([], dict(zip("abcdefghi", [0, 1, 1, 2, 2, 2, 3, 4, 4])))
     assert [
         made.wait_processes(),
@@ -248,12 +248,12 @@ def test_counts_of_the_walk():
     ] == [1, 2, 3, 1, 2]
 
 
-def test_a_deep_graph_is_no_recursion():
+def test_deep_graph_does_not_hit_recursion_limit():
     made, _ = shaped([(f"{n:05}", f"{n + 1:05}") for n in range(5000)], {})
     assert made.processes() == 5001 and made.depth("05000") == 5000
 
 
-def test_missing_ones_and_loops():
+def test_missing_processes_and_cycles_raise():
     made, _ = shaped(["ab", "ba"], {}, roots=["a"])
     assert made.processes() == 2
     for method in (made.get_root, made.depth):
@@ -278,7 +278,7 @@ def test_missing_ones_and_loops():
         ("ab", "a2 b2", SUCCESS, "a2 b2", ""),
         ("ab", "a3 b0", FAILED, "a3 b3", "b"),
         ("ab ac cd", "a2 b2 c3 d0", FAILED, "a3 b3 c3 d3", "d"),
-        ("ab ac", "a2 b3 c0", FAILED, "a2 b3 c0", ""),  # a failed leaf: its sibling goes on
+        ("ab ac", "a2 b3 c0", FAILED, "a2 b3 c0", ""),  # a failed leaf does not fail its sibling
         ("ab ac", "a2 b4 c2", CANCELLED, "a2 b4 c2", ""),
         ("ab ac", "a2 b4 c3", FAILED, "a2 b4 c3", ""),
         ("ac bc", "a2 b1 c0", RUNNING, "a2 b1 c0", "c"),
@@ -286,7 +286,7 @@ def test_missing_ones_and_loops():
         ("ac bc", "a4 b0 c0", CANCELLED, "a4 b0 c0", "c"),
     ],
 )
-def test_resolving(edges, states, graph_state, after, waits):
+def test_resolve_updates_process_and_graph_states(edges, states, graph_state, after, waits):
     states = {each[0]: int(each[1]) for each in states.split()}
     made, storage = shaped(edges.split(), states)
     made.resolve()
@@ -302,7 +302,7 @@ def test_resolving(edges, states, graph_state, after, waits):
     st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6)), max_size=9),
     st.lists(st.integers(0, 4), min_size=7, max_size=7),
 )
-def test_resolving_is_what_the_rules_say(pairs, states):
+def test_resolve_matches_reference_rules(pairs, states):
     edges = sorted({(f"{min(p)}", f"{max(p)}") for p in pairs if p[0] != p[1]})
     states = {f"{n}": state for n, state in enumerate(states)}
     made, storage = shaped(edges, states)
@@ -331,7 +331,7 @@ def test_resolving_is_what_the_rules_say(pairs, states):
     assert made.state == expected
 
 
-def test_resolving_in_the_adapter(adapter):
+def test_resolve_with_adapter_as_storage(adapter):
     made = ProcessGraph.create("c")
     root = add(adapter, processgraphid=made.processgraphid)
     child = add(

@@ -1,4 +1,4 @@
-"""Workflows against a small model: any steps in any order, on one graph that grows meanwhile."""
+"""Model-based test of workflows: random operations on one graph, including adding children."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 @dataclass
 class Node:
-    """A process. parents, children: names, in their order."""
+    """The expected state of a process. parents and children are ordered lists of names."""
 
     id: str
     parents: list[str]
@@ -39,7 +39,7 @@ class Node:
 
 
 class Workflow(RuleBasedStateMachine):
-    """The adapter beside the model."""
+    """Applies each operation to both the adapter and the model."""
 
     @initialize(dependencies=st.lists(st.sets(st.integers(0, 4)), min_size=1, max_size=5))
     def submit(self, dependencies):
@@ -72,7 +72,7 @@ class Workflow(RuleBasedStateMachine):
         if hasattr(self, "adapter"):
             self.adapter.close()
 
-    def those(self, *states):
+    def in_states(self, *states):
         return [name for name, node in self.nodes.items() if node.state in states]
 
     def resolve(self):
@@ -101,17 +101,17 @@ class Workflow(RuleBasedStateMachine):
     @rule()
     def assign(self):
         process = self.adapter.assign_process("c", "e")
-        free = [name for name in self.those(WAITING) if not self.nodes[name].waits]
+        free = [name for name in self.in_states(WAITING) if not self.nodes[name].waits]
         assert (process and process.spec.nodename) == (free[0] if free else None)
         if free:
-            assert process.input == self.nodes[free[0]].parents  # each puts out its name
+            assert process.input == self.nodes[free[0]].parents  # each process outputs its name
             self.nodes[free[0]].state = RUNNING
             self.resolve()
 
-    @precondition(lambda self: self.those(RUNNING))
+    @precondition(lambda self: self.in_states(RUNNING))
     @rule(which=st.integers(0, 99), succeeds=st.sampled_from([True, True, True, False]))
     def close(self, which, succeeds):
-        running = self.those(RUNNING)
+        running = self.in_states(RUNNING)
         name = running[which % len(running)]
         node = self.nodes[name]
         if succeeds:
@@ -121,10 +121,10 @@ class Workflow(RuleBasedStateMachine):
         node.state = SUCCESS if succeeds else FAILED
         self.resolve()
 
-    @precondition(lambda self: self.those(RUNNING) and len(self.nodes) < 12)
+    @precondition(lambda self: self.in_states(RUNNING) and len(self.nodes) < 12)
     @rule(which=st.integers(0, 99), child=st.integers(-2, 99), insert=st.booleans())
     def add_child(self, which, child, insert):
-        running, waiting = self.those(RUNNING), self.those(WAITING)
+        running, waiting = self.in_states(RUNNING), self.in_states(WAITING)
         parent, name = running[which % len(running)], f"n{len(self.nodes)}"
         follows = waiting[child % len(waiting)] if waiting and child >= 0 else ""
         made = self.adapter.add_child(
@@ -150,21 +150,21 @@ class Workflow(RuleBasedStateMachine):
 
     @rule(sure=st.sampled_from([False, False, False, True]))
     def cancel(self, sure):
-        going_on = self.those(WAITING, RUNNING)
-        if going_on and not sure:
+        unfinished = self.in_states(WAITING, RUNNING)
+        if unfinished and not sure:
             return
         try:
             self.adapter.cancel_process_graph(self.graph)
         except ProcessStateError:
-            assert not going_on
+            assert not unfinished
             return
-        assert going_on
-        for name in going_on:
+        assert unfinished
+        for name in unfinished:
             self.nodes[name].state = CANCELLED
         self.state = CANCELLED
 
     @invariant()
-    def all_is_as_the_model_says(self):
+    def graph_matches_model(self):
         if not hasattr(self, "adapter"):
             return
         graph = self.adapter.draw_process_graph(self.graph)

@@ -1,4 +1,4 @@
-"""Workflows: added, moved on as processes are assigned and closed, cancelled; each step atomic."""
+"""Workflows: adding, assigning, closing and cancelling. Each operation is atomic."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def graph_state(adapter, graph):
     return adapter.get_process_graph_by_id(graph.processgraphid).state
 
 
-def test_what_a_workflow_becomes(adapter):
+def test_add_workflow_creates_graph_and_linked_processes(adapter):
     specs = [
         *copy.deepcopy(DIAMOND),
         node("e", "a", "a", maxexectime=7, env={"A": "1"}),
@@ -131,7 +131,7 @@ BAD = {
 }
 
 
-def test_every_process_is_of_the_workflows_colony(adapter):
+def test_processes_use_the_workflow_colony(adapter):
     spec = node("a", colony="d")
     graph = adapter.add_workflow("c", WorkflowSpec("c", [spec]))
     assert members(adapter, graph)["a"].spec.conditions.colonyname == "c"
@@ -139,7 +139,7 @@ def test_every_process_is_of_the_workflows_colony(adapter):
     assert adapter.assign_process("c", "e").spec.nodename == "a"
 
 
-def test_a_workflow_of_functions_that_were_stored(adapter):
+def test_add_workflow_accepts_specs_read_from_database(adapter):
     first = adapter.add_workflow("c", WorkflowSpec("c", copy.deepcopy(DIAMOND)), "i", "n")
     stored_specs = [each.spec for each in members(adapter, first).values()]
     again = adapter.add_workflow("c", WorkflowSpec("c", stored_specs), "i", "n")
@@ -148,21 +148,22 @@ def test_a_workflow_of_functions_that_were_stored(adapter):
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_what_is_refused_writes_nothing(adapter, name):
+def test_invalid_input_writes_nothing(adapter, name):
     with pytest.raises(SchemaError):
         adapter.add_workflow("c", BAD[name])
     assert adapter.count_processes() == adapter.count_process_graphs() == 0
 
 
-def test_bad_input_is_refused(adapter):
+def test_invalid_input_argument_is_rejected(adapter):
     for bad in ("x", [float("inf")], {"a": 1}):
         with pytest.raises(SchemaError):
             adapter.add_workflow("c", WorkflowSpec("c", DIAMOND), input=bad)
     assert adapter.count_processes() == 0
 
 
-def test_from_the_roots_to_the_end(adapter):
-    graph = adapter.add_workflow("", WorkflowSpec("", [spec("", nodename="x")]))  # another colony's
+def test_workflow_runs_to_completion_passing_outputs_to_children(adapter):
+    # In another colony.
+    graph = adapter.add_workflow("", WorkflowSpec("", [spec("", nodename="x")]))
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND), input=["in"])
     took = []
     for outputs in ([[1, 2]], [["b"], [{"c": 3}]], [[4]]):
@@ -183,7 +184,7 @@ def test_from_the_roots_to_the_end(adapter):
     assert states(adapter, graph) == "a2b2c2d2"
 
 
-def test_closing_is_one_step(adapter):
+def test_assign_and_close_are_one_transaction_each(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND))
     found = members(adapter, graph)
     changed = changes_of_one_step(adapter, lambda: adapter.assign_process("c", "e"))
@@ -201,7 +202,7 @@ def test_closing_is_one_step(adapter):
     }
 
 
-def test_a_failure_takes_the_graph_along(adapter):
+def test_failed_parent_fails_all_processes_of_graph(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND))
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     b, c = adapter.assign_process("c", "e"), adapter.assign_process("c", "e")
@@ -209,12 +210,12 @@ def test_a_failure_takes_the_graph_along(adapter):
     assert len(changed["processes"]) == 4
     assert states(adapter, graph) == "a3b3c3d3" and graph_state(adapter, graph) == FAILED
     assert stored(adapter, b).errors == ["why"] and stored(adapter, c).errors == []
-    assert stored(adapter, c).endtime == ZERO_TIME  # its state alone
+    assert stored(adapter, c).endtime == ZERO_TIME  # only its state changed
     with pytest.raises(ProcessStateError):
         adapter.close_successful(c.processid)
 
 
-def test_a_failed_leaf_leaves_its_siblings(adapter):
+def test_failed_leaf_does_not_fail_its_siblings(adapter):
     graph = adapter.add_workflow(
         "c", WorkflowSpec("c", [node("a"), node("b", "a"), node("c", "a")])
     )
@@ -226,7 +227,7 @@ def test_a_failed_leaf_leaves_its_siblings(adapter):
     assert states(adapter, graph) == "a2b3c2" and graph_state(adapter, graph) == FAILED
 
 
-def test_closing_what_is_in_no_graph(adapter):
+def test_close_process_outside_a_graph(adapter):
     for graphid in ("", "no such graph"):
         process = add(adapter, processgraphid=graphid)
         with pytest.raises(ProcessStateError):
@@ -249,7 +250,7 @@ def test_closing_what_is_in_no_graph(adapter):
             adapter.close_failed(id, [])
 
 
-def test_cancelling(adapter):
+def test_cancel_ends_unfinished_processes(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", DIAMOND))
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     adapter.assign_process("c", "e")
@@ -268,7 +269,7 @@ def test_cancelling(adapter):
             adapter.cancel_process_graph(id)
 
 
-def test_cancelling_one_that_failed_ends_its_other_branches(adapter):
+def test_cancel_of_failed_graph_ends_its_other_branches(adapter):
     graph = adapter.add_workflow("c", WorkflowSpec("c", [node("a"), node("b"), node("b2", "b")]))
     a, b = adapter.assign_process("c", "e"), adapter.assign_process("c", "e")
     adapter.close_failed(a.processid, ["why"])
@@ -284,7 +285,7 @@ def test_cancelling_one_that_failed_ends_its_other_branches(adapter):
     assert graph_state(adapter, graph) == CANCELLED
 
 
-def test_nothing_is_left_to_cancel_of_one_that_has_ended(adapter):
+def test_cancel_of_finished_graph_is_rejected(adapter):
     done = adapter.add_workflow("c", WorkflowSpec("c", [node("a")]))
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     failed = adapter.add_workflow("c", WorkflowSpec("c", [node("a"), node("b", "a")]))
@@ -295,8 +296,8 @@ def test_nothing_is_left_to_cancel_of_one_that_has_ended(adapter):
         assert graph_state(adapter, graph) == state
 
 
-def test_a_graph_that_changes_while_it_is_closed(adapter):
-    """Two parents close at once: whichever comes second releases the child."""
+def test_parents_closed_concurrently_release_their_child(adapter):
+    """Two parents close concurrently, and whichever commits second releases the child."""
     for _ in range(15):
         graph = adapter.add_workflow(
             "c", WorkflowSpec("c", [node("a"), node("b"), node("c", "a", "b")])

@@ -1,4 +1,4 @@
-"""Wrong JSON and wrong values: SchemaError, which names the type and the field."""
+"""Invalid JSON and invalid values raise SchemaError, which names the type and the field."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from velocity import SchemaError
 from velocity.py.colonyos import GPU, Conditions, FunctionSpec, Location, Process, WorkflowSpec
 
 BY_NAME = {each.__name__: each for each in TYPES}
-WRONG = {  # of each kind, values that JSON can hold but the field cannot
+WRONG = {  # by kind: values that are valid JSON but invalid for the field
     "s": [1, True, ["x"], {}], "i": ["1", 1.0, True, [1], {}], "f": ["1.5", True, [1.5]],
     "b": [1, 0, "true", []], "l": [{}, "x", 1], "d": [[], "x", 1], "*": [{}, "x", 1, [[]]],
     "%": [[], "x", 1, {"k": []}], "t": [1, "", "2026-11-24", "0001-01-01T00:00:00", True, []],
@@ -29,7 +29,7 @@ def wrong_values(kind):
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_a_value_of_a_wrong_type_is_named(name):
+def test_wrong_type_error_names_the_field(name):
     for key, kind, _ in fields_of(name):
         for value in wrong_values(kind):
             named = re.escape(f"{name}.{key}")
@@ -43,33 +43,33 @@ def test_a_value_of_a_wrong_type_is_named(name):
                 made.to_dict()
             if value is not True and not (
                 kind == "b" and value in (0, 1)
-            ):  # numbers stand for these
+            ):  # to_json treats booleans and numbers as interchangeable
                 with pytest.raises(SchemaError, match=named):
                     made.to_json()
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "1", "null", '"x"', "{} {}", "{'a': 1}", '{"a": NaN}',
                                   b"\xff{}", '{"size": 1e999}', '{"a":' * 100_000])  # fmt: skip
-def test_text_that_is_no_json_object(text):
+def test_from_json_rejects_anything_but_a_json_object(text):
     with pytest.raises(SchemaError, match="^File: "):
         BY_NAME["File"].from_json(text)
 
 
 @pytest.mark.parametrize("value", [None, [], "{}", 1, Process()])
-def test_from_dict_wants_a_dict(value):
+def test_from_dict_requires_a_dict(value):
     with pytest.raises(SchemaError, match="^Process: wants an object"):
         Process.from_dict(value)
 
 
 @pytest.mark.parametrize("value", [None, 1, {}])
-def test_from_json_wants_text(value):
+def test_from_json_requires_a_string(value):
     with pytest.raises(SchemaError, match="^Process: "):
         Process.from_json(value)
 
 
 @pytest.mark.parametrize("name", ["conditions", "fs"])
 @pytest.mark.parametrize("value", [GPU(), Conditions, {}, "x"])
-def test_an_object_of_another_type_is_not_written(name, value):
+def test_serializing_rejects_nested_object_of_wrong_type(name, value):
     spec = FunctionSpec(**{name: value})
     for write in (spec.to_dict, spec.to_json):
         with pytest.raises(SchemaError, match=f"FunctionSpec.{name}"):
@@ -79,22 +79,22 @@ def test_an_object_of_another_type_is_not_written(name, value):
 
 
 class Opaque:
-    """What nobody can write."""
+    """A type that cannot be serialized."""
 
 
 CYCLE: list = []
 CYCLE.append(CYCLE)
 
 
-@pytest.mark.parametrize("value, place", [
+@pytest.mark.parametrize("value, path", [
     (math.nan, ""), (math.inf, ""), (b"x", ""), ({1}, ""), (Opaque(), ""), (datetime(2026, 1, 1), ""),
     ({"a": [1, {"b": b"x"}]}, ".a[1].b"), ([math.nan], "[0]"), ({1: 2}, ""), ({"a": {None: 1}}, ".a"),
     ([0] * 20 + [{1: 1}], "[20]"), ([0] * 20 + [math.inf], "[20]"), ({str(k): {2: 1} for k in range(20)}, ".0"),
 ])  # fmt: skip
-def test_what_json_cannot_hold_is_named_with_its_place(value, place):
+def test_unserializable_value_error_gives_its_path(value, path):
     for field, given, at in (
-        ("args", [value], f"args[0]{place}"),
-        ("kwargs", {"k": value}, f"kwargs.k{place}"),
+        ("args", [value], f"args[0]{path}"),
+        ("kwargs", {"k": value}, f"kwargs.k{path}"),
     ):
         spec = FunctionSpec(**{field: given})
         for write in (spec.to_dict, spec.to_json):
@@ -104,15 +104,15 @@ def test_what_json_cannot_hold_is_named_with_its_place(value, place):
             FunctionSpec.from_dict({field: given})
 
 
-def test_values_that_never_end_or_are_too_long():
+def test_cyclic_values_and_huge_integers_are_rejected():
     with pytest.raises(SchemaError, match="Process.in: nested too deeply"):
         Process(input=[CYCLE]).to_json()
-    with pytest.raises(SchemaError, match="Process: .*digits"):  # more than Python writes
+    with pytest.raises(SchemaError, match="Process: .*digits"):  # Python's int-to-str limit
         Process(input=[10**5000]).to_json()
 
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, 10**400])
-def test_floats_are_finite(value):
+def test_floats_must_be_finite(value):
     for act in (
         lambda: Location.from_dict({"long": value}),
         Location(long=value).to_json,
@@ -128,27 +128,27 @@ def test_floats_are_finite(value):
     "2026-01-01T00:00:00+24:00", "2026-01-01T00:00:00+00:60", "2026-01-01T00:00:00+0000", "20260101T000000Z",
     "9999-12-31T23:59:59-00:01", "2026-01-01T00:00:00Z ", "٢٠٢٦-01-01T00:00:00Z", "2026-W01-1T00:00:00Z",
 ])  # fmt: skip
-def test_what_is_no_time(text):
+def test_invalid_timestamps_are_rejected(text):
     with pytest.raises(SchemaError, match="Process.endtime"):
         Process.from_dict({"endtime": text})
 
 
 @pytest.mark.parametrize("value", [datetime(2026, 1, 1), "2026-01-01T00:00:00Z", 0])
-def test_times_to_be_written_are_aware(value):
+def test_serializing_requires_aware_datetimes(value):
     process = Process(endtime=value)
     for write in (process.to_dict, process.to_json):
         with pytest.raises(SchemaError, match="Process.endtime"):
             write()
 
 
-def test_subclasses_of_plain_types_are_written_as_such():
+def test_subclasses_of_int_and_str_serialize_as_base_type():
     class State(IntEnum):
-        """States, as a program may have them."""
+        """An application's own enum of states."""
 
         DONE = 2
 
     class Name(str):
-        """Text, as a program may have it."""
+        """An application's own str subclass."""
 
     process = Process(
         Name("id"), state=State.DONE, input=[State.DONE, Name("x"), {Name("k"): True}]

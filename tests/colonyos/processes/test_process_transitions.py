@@ -1,4 +1,4 @@
-"""The table of a process's life, cell by cell; which states forbid which step."""
+"""Process state transitions: the fields that each one changes, and the states that forbid it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def attribute_states(adapter, process):
 
 
 def in_state(adapter, state, **fields):
-    """A process that came to a state by its steps."""
+    """Return a process that reached a state through the normal transitions."""
     process = add(adapter, env={"A": "1"}, **fields)
     if state in (RUNNING, SUCCESS, FAILED):
         adapter.assign("e", process)
@@ -56,7 +56,7 @@ def in_state(adapter, state, **fields):
 
 @pytest.mark.parametrize("by", ["assign", "select_and_assign"])
 @pytest.mark.parametrize("maxexectime", [0, -1, 60])
-def test_assigning(adapter, by, maxexectime):
+def test_assign_starts_process_and_sets_deadline(adapter, by, maxexectime):
     process = add(adapter, maxexectime=maxexectime, env={"A": "1"})
     before, moment = stored(adapter, process), now()
     if by == "assign":
@@ -85,10 +85,10 @@ def test_assigning(adapter, by, maxexectime):
 
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize("maxwaittime", [0, 60])
-def test_unassigning(adapter, state, maxwaittime):
+def test_unassign_requeues_process_and_counts_retry(adapter, state, maxwaittime):
     process = in_state(adapter, state, maxwaittime=maxwaittime, maxexectime=60)
     before, passed = stored(adapter, process), copy.deepcopy(process)
-    passed.retries = 99  # what is stored counts
+    passed.retries = 99  # ignored: the stored value is used
     adapter.unassign(passed)
     found = stored(adapter, process)
     assert (found.state, found.isassigned, found.assignedexecutorid) == (WAITING, False, "")
@@ -103,7 +103,7 @@ def test_unassigning(adapter, state, maxwaittime):
 
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize("maxwaittime", [0, 60])
-def test_resetting(adapter, state, maxwaittime):
+def test_reset_requeues_process_as_newly_submitted(adapter, state, maxwaittime):
     process = in_state(adapter, state, maxwaittime=maxwaittime, maxexectime=60)
     adapter.set_output(process.processid, [1])
     before, passed = stored(adapter, process), copy.deepcopy(process)
@@ -142,7 +142,7 @@ FORBIDDEN = {
 
 @pytest.mark.parametrize("step", STEPS)
 @pytest.mark.parametrize("state", STATES)
-def test_which_state_forbids_which_step(adapter, step, state):
+def test_allowed_and_forbidden_state_transitions(adapter, step, state):
     process = in_state(adapter, state)
     before = stored(adapter, process)
     passed = copy.deepcopy(process)
@@ -166,26 +166,26 @@ def test_which_state_forbids_which_step(adapter, step, state):
     )
     assert differences(before, found) == expected | ({"errors"} if step == "mark_failed" else set())
     assert found.errors == (["new"] if step == "mark_failed" else before.errors)
-    assert passed == process  # marks take an id: no object changes
+    assert passed == process  # mark_* methods take an id, so the object is unchanged
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_unknown_processes(adapter, step):
+def test_transition_of_unknown_process_raises_not_found(adapter, step):
     add(adapter)
     for id in ("absent", "", "x" * 3000):
         with pytest.raises(NotFoundError):
             STEPS[step](adapter, Process(processid=id))
 
 
-def test_one_that_failed_while_it_waited_may_be_assigned(adapter):
-    """As the rule says: only what is assigned or CANCELLED may not."""
+def test_process_that_failed_while_waiting_can_be_assigned(adapter):
+    """Only a process that is already assigned or CANCELLED cannot be assigned."""
     process = add(adapter)
     adapter.mark_failed(process.processid, ["x"])
     adapter.assign("e", process)
     assert ids(adapter.find_running_processes("c", "", "", "", 9)) == [process.processid]
 
 
-def test_the_object_passed_is_as_the_stored_one(adapter):
+def test_transitions_update_the_passed_object(adapter):
     process = stored(adapter, add(adapter, env={"k": "v"}, maxwaittime=5, maxexectime=5))
     for step in (
         lambda: adapter.assign("e", process),
@@ -198,7 +198,7 @@ def test_the_object_passed_is_as_the_stored_one(adapter):
 
 
 @pytest.mark.parametrize("errs", [None, "text", ("a",), [1]])
-def test_errors_are_a_list_of_text(adapter, errs):
+def test_errors_must_be_a_list_of_strings(adapter, errs):
     process = add(adapter)
     for call in (adapter.mark_failed, adapter.close_failed, adapter.set_errors):
         with pytest.raises(SchemaError, match="err"):
@@ -206,7 +206,7 @@ def test_errors_are_a_list_of_text(adapter, errs):
     assert stored(adapter, process).state == WAITING
 
 
-def test_those_that_failed_before_run_in_the_order_of_adding(adapter, monkeypatch):
+def test_failed_processes_assigned_at_same_time_are_listed_in_insertion_order(adapter, monkeypatch):
     moment, made = now(), [add(adapter) for _ in range(3)]
     for process in made:
         adapter.mark_failed(process.processid, ["x"])
@@ -217,8 +217,8 @@ def test_those_that_failed_before_run_in_the_order_of_adding(adapter, monkeypatc
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_step_that_comes_between(adapter, monkeypatch, step):
-    """After the step has read and before it writes, the process is failed: that counts."""
+def test_transition_detects_concurrent_transition(adapter, monkeypatch, step):
+    """Another call fails or assigns the process between the transition's read and its write."""
     process = in_state(adapter, WAITING if step == "assign" else RUNNING)
     read = lifecycle.document_by_id
 
@@ -237,7 +237,7 @@ def test_a_step_that_comes_between(adapter, monkeypatch, step):
     )
 
 
-def test_another_process_under_the_same_id(adapter, monkeypatch):
+def test_transition_detects_process_replaced_under_same_id(adapter, monkeypatch):
     process = in_state(adapter, RUNNING)
     read = lifecycle.document_by_id
 
@@ -248,7 +248,7 @@ def test_another_process_under_the_same_id(adapter, monkeypatch):
         again = Process.create(process.spec)
         again.processid, again.state = id, CANCELLED
         adapter.add_process(again)
-        adapter.set_errors(id, ["again"])  # of the same version then
+        adapter.set_errors(id, ["again"])  # now it has the same version as the original
         return found
 
     monkeypatch.setattr(lifecycle, "document_by_id", then_added_again)
@@ -259,7 +259,7 @@ def test_another_process_under_the_same_id(adapter, monkeypatch):
     )
 
 
-def test_the_times_that_marking_tells(adapter):
+def test_mark_successful_returns_waiting_and_processing_time(adapter):
     process = add(adapter)
     adapter.assign("e", process)
     waited, took = adapter.mark_successful(process.processid)
@@ -284,7 +284,7 @@ def test_set_process_state(adapter, state):
     adapter.set_process_state("absent", state)
 
 
-def test_attributes_follow_whatever_was_set_last(adapter):
+def test_attribute_state_is_the_most_recently_set(adapter):
     process = in_state(adapter, RUNNING)
     adapter.set_attribute_state(process.processid, CANCELLED)
     assert attribute_states(adapter, process) == {CANCELLED}
@@ -296,7 +296,7 @@ def test_attributes_follow_whatever_was_set_last(adapter):
     assert stored(adapter, process).attributes == []
 
 
-def test_a_change_of_state_writes_the_process_alone(adapter):
+def test_state_change_writes_only_the_process(adapter):
     process = in_state(adapter, RUNNING)
     changed = changes_of_one_step(adapter, lambda: adapter.mark_successful(process.processid))
     assert changed == {"processes": {process.processid}}
@@ -313,7 +313,7 @@ def test_a_change_of_state_writes_the_process_alone(adapter):
         ("set_wait_for_parents", "waitforparents", True),
     ],
 )
-def test_setters(adapter, set, field, value):
+def test_setters_change_one_field_and_validate_it(adapter, set, field, value):
     process, other = in_state(adapter, RUNNING), add(adapter)
     before, untouched = stored(adapter, process), stored(adapter, other)
     getattr(adapter, set)(process.processid, value)
@@ -328,7 +328,7 @@ def test_setters(adapter, set, field, value):
     assert stored(adapter, process) == found
 
 
-def test_deadlines_that_are_set(adapter):
+def test_explicit_deadlines_are_stored_and_assign_overrides_exec_deadline(adapter):
     process = in_state(adapter, RUNNING, maxexectime=60)
     zone = now().astimezone(timezone(timedelta(hours=-3))) + SECOND
     adapter.set_exec_deadline(process, zone)
@@ -339,7 +339,7 @@ def test_deadlines_that_are_set(adapter):
     assert found.execdeadline.tzinfo is timezone.utc
     adapter.unassign(process)
     assert stored(adapter, process).execdeadline == zone
-    adapter.assign("e", process)  # sets it anew
+    adapter.assign("e", process)  # recomputes the deadline
     assert (
         stored(adapter, process).execdeadline
         == process.execdeadline
@@ -356,7 +356,7 @@ def test_deadlines_that_are_set(adapter):
     assert absent == Process(processid="absent")
 
 
-def test_a_removed_executor_gives_back_what_it_runs(adapter):
+def test_removing_executor_requeues_its_running_processes(adapter):
     adapter.add_executor(
         Executor(executorid="e", executorname="n", executortype="t", colonyname="c")
     )
@@ -375,7 +375,7 @@ def test_a_removed_executor_gives_back_what_it_runs(adapter):
     assert claim(adapter).processid == running.processid
 
 
-def test_a_retried_process_keeps_its_place(adapter):
+def test_retried_process_keeps_its_queue_position(adapter):
     first, second = add(adapter), add(adapter)
     for back in (adapter.unassign, adapter.reset_process):
         taken = claim(adapter)
@@ -384,7 +384,7 @@ def test_a_retried_process_keeps_its_place(adapter):
         assert ids(adapter.find_waiting_processes("c", "", "", "", 9)) == ids([first, second])
 
 
-def test_one_reading_of_the_clock(adapter, monkeypatch):
+def test_each_transition_reads_the_clock_once(adapter, monkeypatch):
     process = add(adapter)
     began = now()
     clock = (began + n * SECOND for n in range(1, 99))
@@ -401,11 +401,11 @@ def test_one_reading_of_the_clock(adapter, monkeypatch):
         before = next(clock)
         step()
         assert next(clock) - before == 2 * SECOND
-    taken = claim(adapter)  # the core reads it
+    taken = claim(adapter)  # the core reads the clock
     assert adapter.db["processes"][taken.processid]["order"] == taken.starttime
 
 
-def test_waiting_and_processing_time_go_on(adapter):
+def test_waiting_and_processing_time_of_unfinished_process(adapter):
     process = add(adapter)
     submitted = process.submissiontime
     assert 0 <= stored(adapter, process).waiting_time() <= (now() - submitted).total_seconds()

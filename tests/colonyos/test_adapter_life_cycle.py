@@ -1,4 +1,4 @@
-"""The adapter from opening to closing, and what holds for every one of its methods."""
+"""The adapter's life cycle, and properties that all of its methods share."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ METHODS = sorted(
 
 
 def required(name):
-    """The names of a method's parameters that have to be given."""
+    """The names of a method's required parameters."""
     parameters = list(inspect.signature(getattr(ColonyOSAdapter, name)).parameters.values())[1:]
     return [each.name for each in parameters if each.default is each.empty]
 
@@ -59,28 +59,28 @@ def closed():
 
 @pytest.fixture(scope="module")
 def filled():
-    """An adapter with some of everything, which no test changes."""
+    """An adapter with records of every kind. Tests must not modify it."""
     with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
         fill_colony(adapter, "c")
         yield adapter
 
 
 @pytest.mark.parametrize("name", [name for name in METHODS if name != "close"])
-def test_every_method_says_that_it_is_closed(closed, name):
+def test_every_method_raises_after_close(closed, name):
     with pytest.raises(DatabaseClosedError, match="closed"):
         getattr(closed, name)(*(None for _ in required(name)))
 
 
 @pytest.mark.parametrize("name", WITH_ARGUMENTS)
 @pytest.mark.parametrize("bad", [None, object(), b"x"], ids=["None", "object", "bytes"])
-def test_every_method_refuses_what_is_of_the_wrong_type(filled, name, bad):
+def test_every_method_rejects_wrong_types(filled, name, bad):
     before = belongings(filled, "c")
     with pytest.raises(SchemaError):
         getattr(filled, name)(*(bad for _ in required(name)))
     assert belongings(filled, "c") == before
 
 
-def test_no_two_groups_have_a_method_of_one_name():
+def test_method_names_are_unique_across_base_classes():
     owners: dict[str, list[str]] = {}
     for group in ColonyOSAdapter.__bases__:
         for name in vars(group):
@@ -89,7 +89,7 @@ def test_no_two_groups_have_a_method_of_one_name():
     assert {name: groups for name, groups in owners.items() if len(groups) > 1} == {}
 
 
-def test_opening_makes_what_the_layouts_say(adapter):
+def test_open_creates_collections_from_layouts(adapter):
     db = adapter._data.db
     assert set(db.list_collections()) == set(LAYOUTS)
     for name, layout in LAYOUTS.items():
@@ -103,7 +103,7 @@ def test_opening_makes_what_the_layouts_say(adapter):
             collection.insert("a", {next(iter(layout.fields)): object()})
 
 
-def test_opening_again_keeps_everything(config):
+def test_reopen_keeps_data(config):
     with ColonyOSAdapter(config) as adapter:
         adapter.add_colony(Colony("1", "c"))
         adapter.add_user(User("c", "2", "u"))
@@ -117,7 +117,7 @@ def test_opening_again_keeps_everything(config):
             assert adapter.count_users() == 1
 
 
-def test_the_order_of_adding_goes_on_after_opening_again(config):
+def test_insertion_order_continues_after_reopen(config):
     added = []
     for round in range(3):
         with ColonyOSAdapter(config) as adapter:
@@ -127,13 +127,13 @@ def test_the_order_of_adding_goes_on_after_opening_again(config):
             assert [each.name for each in adapter.get_users()] == added
 
 
-def test_two_adapters_of_one_directory_have_the_same_database(config):
+def test_adapters_on_same_directory_share_data(config):
     with ColonyOSAdapter(config) as one, ColonyOSAdapter(config) as two:
         one.add_user(User("c", "1", "u"))
         assert two.get_user_by_id("c", "1").name == "u"
 
 
-def test_initialize_makes_what_is_missing(adapter):
+def test_initialize_creates_missing_collections_and_indexes(adapter):
     db = adapter._data.db
     db["users"].drop_index("name")
     db.drop_collection("crons")
@@ -143,7 +143,7 @@ def test_initialize_makes_what_is_missing(adapter):
     adapter.initialize()
 
 
-def test_a_database_that_is_open_stays_open():
+def test_close_leaves_passed_database_open():
     with VelocityDB() as db:
         db.create_collection("mine").insert("a", {"n": 1})
         with ColonyOSAdapter(db) as adapter:
@@ -158,7 +158,7 @@ def test_a_database_that_is_open_stays_open():
             assert again.get_colonies() == [Colony("2", "d")]
 
 
-def test_two_adapters_on_one_database():
+def test_adapters_on_same_database_share_data_and_close_independently():
     with VelocityDB() as db, ColonyOSAdapter(db) as one, ColonyOSAdapter(db) as two:
         one.add_user(User("c", "1", "a"))
         two.add_user(User("c", "2", "b"))
@@ -167,7 +167,7 @@ def test_two_adapters_on_one_database():
         assert two.count_users() == 2
 
 
-def test_adapters_on_one_database_add_in_one_order():
+def test_adapters_on_same_database_share_insertion_order():
     with VelocityDB(Config(storage_mode="memory-only")) as db:
         adapters = [ColonyOSAdapter(db), ColonyOSAdapter(db)]
         for number in range(6):
@@ -175,7 +175,7 @@ def test_adapters_on_one_database_add_in_one_order():
         assert [each.name for each in adapters[0].get_users()] == list("012345")
 
 
-def test_a_later_step_counts_whichever_adapter_it_was_made_by():
+def test_attribute_state_follows_claim_by_another_adapter():
     with VelocityDB(Config(storage_mode="memory-only")) as db:
         first, second = ColonyOSAdapter(db), ColonyOSAdapter(db)
         spec = FunctionSpec(env={"k": "v"}, conditions=Conditions("c", executortype="t"))
@@ -186,7 +186,7 @@ def test_a_later_step_counts_whichever_adapter_it_was_made_by():
             assert [each.state for each in adds.get_attributes(process.processid)] == [RUNNING]
 
 
-def test_a_database_that_was_closed():
+def test_adapter_on_closed_database_raises():
     db = VelocityDB()
     with ColonyOSAdapter(db) as adapter:
         db.close()
@@ -207,7 +207,7 @@ def test_closing_is_idempotent(config):
             pass
 
 
-def test_a_context_manager_closes_also_after_an_error(config):
+def test_context_manager_closes_on_exception(config):
     with pytest.raises(ZeroDivisionError):
         with ColonyOSAdapter(config) as adapter:
             1 / 0  # noqa: B018
@@ -215,7 +215,7 @@ def test_a_context_manager_closes_also_after_an_error(config):
         adapter.get_colonies()
 
 
-def test_levels_can_be_chosen():
+def test_consistency_levels_can_be_overridden():
     chosen = {"logs": Consistency.LOCAL, "files": "strong"}
     with VelocityDB() as db, ColonyOSAdapter(db, consistency=chosen):
         assert db["logs"].consistency is Consistency.LOCAL
@@ -231,22 +231,22 @@ def test_levels_can_be_chosen():
         ({"logs": None}, "logs: None is not possible"),
     ],
 )
-def test_levels_that_cannot_be(config, chosen, text):
+def test_invalid_consistency_settings_are_rejected(config, chosen, text):
     with pytest.raises(ConfigError, match=text):
         ColonyOSAdapter(config, consistency=chosen)
     ColonyOSAdapter(config).close()  # nothing was left open
 
 
-def test_a_level_stays_as_it_was_made(config):
+def test_consistency_level_cannot_change_on_reopen(config):
     ColonyOSAdapter(config, consistency={"logs": "local"}).close()
     with pytest.raises(ConsistencyError, match="logs") as caught:
         ColonyOSAdapter(config)
     with ColonyOSAdapter(config, consistency={"logs": "local"}) as adapter:
         assert adapter._data.logs.consistency is Consistency.LOCAL
-    del caught  # it held what had failed, which closed its database without being collected
+    del caught  # kept the failed adapter alive: it closed its database without garbage collection
 
 
-def test_many_threads_open_one_database():
+def test_adapters_can_open_one_database_concurrently():
     with VelocityDB() as db:
 
         def work(number):
@@ -258,13 +258,13 @@ def test_many_threads_open_one_database():
             assert {each.name for each in adapter.get_users()} == {f"u{n}" for n in range(8)}
 
 
-def test_the_docs_have_each_collection_with_its_level():
+def test_docs_list_each_collection_with_its_consistency_level():
     page = (Path(__file__).parents[2] / "docs/guides/colonyos.md").read_text(encoding="utf-8")
     rows = [f"| `{name}` | {each.purpose} | {each.level.value} |" for name, each in LAYOUTS.items()]
     assert "\n".join(rows) in page
 
 
-def test_the_database_beneath():
+def test_db_property_returns_database_until_closed():
     with VelocityDB() as db, ColonyOSAdapter(db) as adapter:
         assert adapter.db is db
         adapter.close()

@@ -1,4 +1,4 @@
-"""Ids that no document can have are nobody's, not wrong; names that no index takes are refused."""
+"""Invalid ids are treated as missing records. Names that are too long to index are rejected."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ RAISE = {
 
 @pytest.mark.parametrize("name", BY_ID)
 @pytest.mark.parametrize("id", ["", "x" * 1025], ids=["empty", "long"])
-def test_nobody_has_them(adapter, name, id):
+def test_empty_and_overlong_ids_are_treated_as_missing(adapter, name, id):
     call = getattr(adapter, name)
     others = [OTHERS[each] for each in BY_ID[name][1:]]
     if name in RAISE:
@@ -45,7 +45,7 @@ def test_nobody_has_them(adapter, name, id):
         assert call(id, *others) in (None, [])
 
 
-def test_names_that_no_index_takes_are_refused(adapter):
+def test_name_too_long_to_index_is_rejected(adapter):
     with pytest.raises(SchemaError, match="1,024 bytes"):
         adapter.add_user(User("c", "", "x" * 1024))
     assert adapter.count_users() == 0 and adapter.get_user_by_name("c", "x" * 1024) is None

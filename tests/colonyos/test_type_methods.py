@@ -1,4 +1,4 @@
-"""What the types make and do by themselves, without a database."""
+"""Constructors and methods of the types that need no database."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def about_now(time):
     return timedelta() <= datetime.now(timezone.utc) - time < timedelta(minutes=1)
 
 
-def test_a_new_process_waits():
+def test_new_process_is_waiting():
     spec = a_spec(priority=2)
     process = Process.create(spec)
     assert is_id(process.processid) and process.processid != Process.create(spec).processid
@@ -56,12 +56,12 @@ def test_a_new_process_waits():
 
 
 @pytest.mark.parametrize("spec", [None, {}, "spec", Process()])
-def test_a_process_wants_a_specification(spec):
+def test_process_create_requires_function_spec(spec):
     with pytest.raises(SchemaError, match="FunctionSpec"):
         Process.create(spec)
 
 
-def test_how_long_a_process_waited():
+def test_waiting_time():
     process = a_process()
     process.submissiontime = datetime.now(timezone.utc) - timedelta(hours=1)
     assert 3600 <= process.waiting_time() < 3660
@@ -71,7 +71,7 @@ def test_how_long_a_process_waited():
     assert process.waiting_time() == 1.5
 
 
-def test_how_long_a_process_ran():
+def test_processing_time():
     process = a_process()
     assert process.processing_time() == 0.0
     process.state, process.starttime = RUNNING, datetime.now(timezone.utc) - timedelta(hours=1)
@@ -81,7 +81,7 @@ def test_how_long_a_process_ran():
 
 
 @pytest.mark.parametrize("priority", [0, 1, -1, 50_000, -50_000])
-def test_the_time_of_submission_sets_the_priority_time(priority):
+def test_submission_time_sets_priority_time(priority):
     process = a_process(priority=priority)
     process.set_submission_time(NOON + MICROSECOND)
     assert process.submissiontime == NOON + MICROSECOND
@@ -94,7 +94,7 @@ def test_the_time_of_submission_sets_the_priority_time(priority):
         process.set_submission_time(datetime(2026, 1, 1))
 
 
-def test_an_attribute_has_the_id_that_its_place_decides():
+def test_attribute_id_is_derived_from_target_key_and_type():
     attribute = Attribute.create("target", "dev", "graph", ENV, "key", "value")
     assert attribute == Attribute(
         hashlib.sha3_256(b"targetkey3").hexdigest(),
@@ -112,7 +112,7 @@ def test_an_attribute_has_the_id_that_its_place_decides():
     )
 
 
-def test_new_graphs_and_generator_args():
+def test_create_graph_and_generator_arg():
     graph = ProcessGraph.create("dev")
     assert is_id(graph.processgraphid) and graph == ProcessGraph(
         graph.processgraphid, colonyname="dev"
@@ -124,7 +124,7 @@ def test_new_graphs_and_generator_args():
     assert is_id(arg.id) and arg == GeneratorArg(arg.id, "g", "dev", "x")
 
 
-def test_blueprints():
+def test_blueprint_create_and_setters_update_metadata():
     blueprint = Blueprint.create("Robot", "r2", "dev")
     metadata = blueprint.metadata
     assert is_id(blueprint.blueprintid) and blueprint.kind == "Robot"
@@ -143,7 +143,7 @@ def test_blueprints():
     assert metadata.createdAt == created
 
 
-def test_a_blueprint_definition():
+def test_blueprint_definition_create_derives_names():
     made = BlueprintDefinition.create(
         "robots", "g.io", "v1", "Robot", "robots", "Namespaced", "robotics", "reconcile"
     )
@@ -164,7 +164,7 @@ def test_a_blueprint_definition():
     assert about_now(made.metadata.createdAt)
 
 
-def test_a_blueprint_history_shares_nothing():
+def test_blueprint_history_copies_spec_and_status():
     blueprint = Blueprint.create("Robot", "r2", "dev")
     blueprint.set_spec("arms", [1])
     blueprint.set_status("joints", {"a": 1})
@@ -221,10 +221,10 @@ def test_generators_are_due_by_time_in_whole_seconds(now, due):
     )
     assert Generator(trigger=9, timeout=10, lastrun=since).due(0, now) == 0
     assert Generator(trigger=9, timeout=0, lastrun=since).due(1, now) == 0
-    assert Generator(trigger=9, timeout=10).due(1, now) == 0  # neither ran nor packed
+    assert Generator(trigger=9, timeout=10).due(1, now) == 0  # no last run and no first pack
 
 
-def test_generators_look_at_the_clock():
+def test_generator_due_defaults_to_current_time():
     now = datetime.now(timezone.utc)
     assert Generator(trigger=9, timeout=10, firstpack=now - 12 * SECOND).due(1) == 1
     assert Generator(trigger=9, timeout=3600, firstpack=now).due(1) == 0
@@ -232,7 +232,7 @@ def test_generators_look_at_the_clock():
         Generator(trigger=9, timeout=10, firstpack=now).due(1, datetime(2026, 1, 1))
 
 
-def test_what_tests_make_is_usual():
+def test_sample_spec_and_executor_round_trip():
     assert FunctionSpec.from_json(a_spec().to_json()) == a_spec()
     executor = an_executor()
     assert Executor.from_json(executor.to_json()) == executor == copy.deepcopy(executor)
