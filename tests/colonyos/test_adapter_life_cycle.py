@@ -226,9 +226,9 @@ def test_consistency_levels_can_be_overridden():
 @pytest.mark.parametrize(
     ("chosen", "text"),
     [
-        ({"log": "local"}, "'log' is no collection.*logs"),
-        ({"logs": "weak"}, "logs: 'weak' is not possible.*eventual"),
-        ({"logs": None}, "logs: None is not possible"),
+        ({"log": "local"}, "unknown ColonyOS collection 'log'. Did you mean 'logs'"),
+        ({"logs": "weak"}, "'logs' must be one of .*eventual.*, got 'weak'"),
+        ({"logs": None}, "'logs' must be one of .*, got None"),
     ],
 )
 def test_invalid_consistency_settings_are_rejected(config, chosen, text):

@@ -66,7 +66,7 @@ class TestBlueprints:
         id = added(adapter).blueprintid
         with pytest.raises(DuplicateKeyError, match="already exists"):
             added(adapter, "other", blueprintid=id)
-        with pytest.raises(DuplicateKeyError, match="'b' of namespace 'ns'.*already exists"):
+        with pytest.raises(DuplicateKeyError, match="'b' in namespace 'ns'.*already exists"):
             added(adapter, kind="Other")
         added(adapter, namespace="other")
         assert adapter.count_blueprints() == 2
@@ -283,7 +283,7 @@ class TestDefinitions:
         id = defined(adapter).blueprintdefinitionid
         with pytest.raises(DuplicateKeyError, match="already exists"):
             defined(adapter, "other", blueprintdefinitionid=id)
-        with pytest.raises(DuplicateKeyError, match="'d' of namespace 'ns'.*already exists"):
+        with pytest.raises(DuplicateKeyError, match="'d' in namespace 'ns'.*already exists"):
             defined(adapter, kind="Other")
         defined(adapter, namespace="other")
         assert adapter.count_blueprint_definitions() == 2

@@ -72,7 +72,7 @@ def test_missing_records(adapter):
         assert adapter.get_colony_by_name(name) is None
         adapter.rename_colony(name, "d")
         adapter.change_colony_id(name, "1", "2")
-        with pytest.raises(NotFoundError, match="no colony"):
+        with pytest.raises(NotFoundError, match=f"colony {name!r} does not exist"):
             adapter.remove_colony_by_name(name)
     assert adapter.get_colonies() == []
 

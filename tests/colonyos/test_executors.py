@@ -265,9 +265,13 @@ def test_allocations_and_capabilities_are_replaced(adapter):
     )
     assert adapter.get_executor_by_id("2").allocations == Allocations()
     for colony, name in [("c", "x"), ("x", "e"), ("c", ""), ("c", "x" * 3000)]:
-        with pytest.raises(NotFoundError, match="no executor"):
+        with pytest.raises(
+            NotFoundError, match=f"executor {name!r} does not exist in colony {colony!r}"
+        ):
             adapter.set_allocations(colony, name, ALLOCATIONS)
-        with pytest.raises(NotFoundError, match="no executor"):
+        with pytest.raises(
+            NotFoundError, match=f"executor {name!r} does not exist in colony {colony!r}"
+        ):
             adapter.update_executor_capabilities(colony, name, CAPABILITIES)
 
 
@@ -314,7 +318,9 @@ def test_missing_records(adapter):
     adapter.change_executor_id("d", "1", "9")
     for colony, name in [("d", "e"), ("c", "f"), ("c", ""), ("c", "x" * 3000)]:
         assert adapter.get_executor_by_name(colony, name) is None
-        with pytest.raises(NotFoundError, match="no executor"):
+        with pytest.raises(
+            NotFoundError, match=f"executor {name!r} does not exist in colony {colony!r}"
+        ):
             adapter.remove_executor_by_name(colony, name)
     adapter.remove_executors_by_colony_name("d")
     assert adapter.get_executors() == before

@@ -137,7 +137,7 @@ def test_update_replaces_all_fields(adapter):
     assert adapter.get_function_by_id("1") == new
     assert ids(adapter.get_functions("c")) == ["1", "2"]  # it keeps its position
     for id in ("3", "", "x" * 3000):
-        with pytest.raises(NotFoundError, match="no function"):
+        with pytest.raises(NotFoundError, match=f"function {id!r} does not exist"):
             adapter.update_function(function(id))
     assert adapter.get_functions("c") == [new, function("2")]
 

@@ -51,19 +51,21 @@ def test_wrong_type_error_names_the_field(name):
 @pytest.mark.parametrize("text", ["", "{", "[]", "1", "null", '"x"', "{} {}", "{'a': 1}", '{"a": NaN}',
                                   b"\xff{}", '{"size": 1e999}', '{"a":' * 100_000])  # fmt: skip
 def test_from_json_rejects_anything_but_a_json_object(text):
-    with pytest.raises(SchemaError, match="^File: "):
+    with pytest.raises(
+        SchemaError, match="^(invalid JSON for File: |the data for File must be a dict)"
+    ):
         BY_NAME["File"].from_json(text)
 
 
 @pytest.mark.parametrize("value", [None, [], "{}", 1, Process()])
 def test_from_dict_requires_a_dict(value):
-    with pytest.raises(SchemaError, match="^Process: wants an object"):
+    with pytest.raises(SchemaError, match="^the data for Process must be a dict"):
         Process.from_dict(value)
 
 
 @pytest.mark.parametrize("value", [None, 1, {}])
 def test_from_json_requires_a_string(value):
-    with pytest.raises(SchemaError, match="^Process: "):
+    with pytest.raises(SchemaError, match="^invalid JSON for Process: "):
         Process.from_json(value)
 
 
@@ -98,14 +100,14 @@ def test_unserializable_value_error_gives_its_path(value, path):
     ):
         spec = FunctionSpec(**{field: given})
         for write in (spec.to_dict, spec.to_json):
-            with pytest.raises(SchemaError, match=re.escape(f"FunctionSpec.{at}: ")):
+            with pytest.raises(SchemaError, match=re.escape(f"FunctionSpec.{at} must be ")):
                 write()
-        with pytest.raises(SchemaError, match=re.escape(f"FunctionSpec.{at}: ")):
+        with pytest.raises(SchemaError, match=re.escape(f"FunctionSpec.{at} must be ")):
             FunctionSpec.from_dict({field: given})
 
 
 def test_cyclic_values_and_huge_integers_are_rejected():
-    with pytest.raises(SchemaError, match="Process.in: nested too deeply"):
+    with pytest.raises(SchemaError, match="Process.in is nested too deeply"):
         Process(input=[CYCLE]).to_json()
     with pytest.raises(SchemaError, match="Process: .*digits"):  # Python's int-to-str limit
         Process(input=[10**5000]).to_json()

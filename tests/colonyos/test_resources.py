@@ -27,7 +27,7 @@ def test_millicores(text, amount):
 @pytest.mark.parametrize("text", ["m", "xm", "-5m", "+5m", "1.5m", " 5m", "5 m", "1_0m", "٥m", "9223372036854775808m",
                                   "9" * 5000 + "m"])  # fmt: skip
 def test_invalid_millicores_are_rejected(text):
-    with pytest.raises(SchemaError, match="^conditions.cpu: .*(millicores|most)"):
+    with pytest.raises(SchemaError, match="^conditions.cpu must be .*millicores"):
         millicores(text, "conditions.cpu")
 
 
@@ -39,13 +39,13 @@ def test_sizes_in_every_unit_and_case(unit, count):
 
 
 @pytest.mark.parametrize("text, why", [
-    ("10", "no unit"), ("10X", "no unit 'X'"), ("10Pi", "no unit 'Pi'"), ("10B", "no unit 'B'"), ("10iB", "no unit"),
-    ("Gi", "whole number"), ("1.5Gi", "whole number"), ("-1Gi", "whole number"), ("10 Gi", "whole number"),
-    (" 10Gi", "whole number"), ("10Gi\n", "whole number"), ("٣Gi", "whole number"), (" ", "whole number"),
-    ("8388608Ti", "the most is 9223372036854775807"), ("9" * 5000 + "K", "the most is"),
+    ("10", "a size in K, M"), ("10X", "a size in K, M.*got '10X'"), ("10Pi", "a size in K, M.*got '10Pi'"), ("10B", "a size in K, M.*got '10B'"), ("10iB", "a size in K, M"),
+    ("Gi", "an integer with a unit"), ("1.5Gi", "an integer with a unit"), ("-1Gi", "an integer with a unit"), ("10 Gi", "an integer with a unit"),
+    (" 10Gi", "an integer with a unit"), ("10Gi\n", "an integer with a unit"), ("٣Gi", "an integer with a unit"), (" ", "an integer with a unit"),
+    ("8388608Ti", "at most 9223372036854775807 bytes"), ("9" * 5000 + "K", "at most"),
 ])  # fmt: skip
 def test_invalid_sizes_are_rejected(text, why):
-    with pytest.raises(SchemaError, match=f"^storage: .*{why}"):
+    with pytest.raises(SchemaError, match=f"^storage must be {why}"):
         size_bytes(text, "storage")
 
 
@@ -58,7 +58,7 @@ def test_size_boundary_values():
 @pytest.mark.parametrize("value", [None, 5, 1.5, b"5m", ["5m"]])
 def test_amounts_must_be_strings(value):
     for read in (millicores, size_bytes):
-        with pytest.raises(SchemaError, match="wants text"):
+        with pytest.raises(SchemaError, match="must be a string"):
             read(value)
 
 

@@ -68,7 +68,7 @@ def test_snapshot_is_empty_unless_label_itself_has_a_file(adapter):
 
 def test_names_are_unique_in_a_colony(adapter):
     adapter.create_snapshot("c", "/a", "name")
-    with pytest.raises(DuplicateKeyError, match="'name' of colony 'c'.*already exists"):
+    with pytest.raises(DuplicateKeyError, match="'name' in colony 'c'.*already exists"):
         adapter.create_snapshot("c", "/b", "name")
     with pytest.raises(DuplicateKeyError, match="already exists"):
         adapter.add_snapshot(Snapshot(colonyname="c", name="name"))

@@ -162,9 +162,9 @@ def test_missing_records(adapter):
     adapter.add_attribute(attribute("k"))
     id = attribute_id("p", "k", ENV)
     for unknown in ("unknown", "", "x" * 3000):
-        with pytest.raises(NotFoundError, match="no attribute"):
+        with pytest.raises(NotFoundError, match=f"attribute {unknown!r} does not exist"):
             adapter.get_attribute_by_id(unknown)
-        with pytest.raises(NotFoundError, match="no attribute"):
+        with pytest.raises(NotFoundError, match=f"attribute {unknown!r} does not exist"):
             adapter.update_attribute(Attribute(attributeid=unknown))
         assert adapter.get_attributes(unknown) == []
         assert adapter.get_attributes_by_colony_name(unknown) == []
@@ -174,7 +174,9 @@ def test_missing_records(adapter):
         adapter.remove_attributes_by_target_id(unknown, ENV)
         adapter.remove_all_attributes_by_colony_name("unknown")
     for target, key, type in [("q", "k", ENV), ("p", "l", ENV), ("p", "k", IN)]:
-        with pytest.raises(NotFoundError, match="no attribute"):
+        with pytest.raises(
+            NotFoundError, match=f"{target!r} has no attribute {key!r} of type {type}"
+        ):
             adapter.get_attribute(target, key, type)
     assert adapter.get_attributes_by_type("p", IN) == []
     assert adapter.get_attribute_by_id(id) == attribute("k")

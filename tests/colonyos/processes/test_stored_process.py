@@ -141,9 +141,9 @@ def test_unknown_attribute_raises_attribute_error():
 def test_field_missing_from_document_raises_on_every_access():
     process = stored_process(Document("x", {"spec": "text"}))
     for _ in range(2):
-        with pytest.raises(AttributeError, match="'x' has no 'state'"):
+        with pytest.raises(AttributeError, match="'x' has no field 'state'"):
             _ = process.state
-        with pytest.raises(AttributeError, match=r"'x' has no 'spec\.args'"):
+        with pytest.raises(AttributeError, match=r"'x' has no field 'spec\.args'"):
             _ = process.spec.args
 
 

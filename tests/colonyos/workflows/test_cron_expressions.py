@@ -250,28 +250,28 @@ def test_next_run_at_datetime_limits():
 
 
 @pytest.mark.parametrize("expression, named", [
-    ("60 * * * * *", "second"), ("* 60 * * * *", "minute"), ("* * 24 * * *", "hour"), ("* * * 0 * *", "day of month"),
-    ("* * * 32 * *", "day of month"), ("* * * * 0 *", "month"), ("* * * * 13 *", "month"), ("* * * * * 7", "day of week"),
-    ("x * * * * *", "second"), ("jan * * * * *", "second"), ("* * * * mon *", "month"), ("* * * * * jan", "day of week"),
-    ("* * * * january *", "month"), ("5-3 * * * * *", "second"), ("* * * * * sat-sun", "day of week"),
-    ("*/0 * * * * *", "second"), ("*/x * * * * *", "second"), ("*/ * * * * *", "second"), ("/5 * * * * *", "second"),
-    ("1-2-3 * * * * *", "second"), ("1/2/3 * * * * *", "second"), ("-5 * * * * *", "second"), ("1- * * * * *", "second"),
-    ("1,,2 * * * * *", "second"), (", * * * * *", "second"), ("*-5 * * * * *", "second"), ("+5 * * * * *", "second"),
-    ("* * 1.5 * * *", "hour"), ("٣ * * * * *", "second"), ("* * * L * *", "day of month"), ("* * * * * 1#2", "day of week"),
-    ("", "six"), ("* * * * *", "six"), ("* * * * * * *", "six"), ("@reboot", "@daily"), ("@DAILY", "@daily"),
+    ("60 * * * * *", "the second field"), ("* 60 * * * *", "the minute field"), ("* * 24 * * *", "the hour field"), ("* * * 0 * *", "the day of month field"),
+    ("* * * 32 * *", "the day of month field"), ("* * * * 0 *", "the month field"), ("* * * * 13 *", "the month field"), ("* * * * * 7", "the day of week field"),
+    ("x * * * * *", "the second field"), ("jan * * * * *", "the second field"), ("* * * * mon *", "the month field"), ("* * * * * jan", "the day of week field"),
+    ("* * * * january *", "the month field"), ("5-3 * * * * *", "the second field"), ("* * * * * sat-sun", "the day of week field"),
+    ("*/0 * * * * *", "the second field"), ("*/x * * * * *", "the second field"), ("*/ * * * * *", "the second field"), ("/5 * * * * *", "the second field"),
+    ("1-2-3 * * * * *", "the second field"), ("1/2/3 * * * * *", "the second field"), ("-5 * * * * *", "the second field"), ("1- * * * * *", "the second field"),
+    ("1,,2 * * * * *", "the second field"), (", * * * * *", "the second field"), ("*-5 * * * * *", "the second field"), ("+5 * * * * *", "the second field"),
+    ("* * 1.5 * * *", "the hour field"), ("٣ * * * * *", "the second field"), ("* * * L * *", "the day of month field"), ("* * * * * 1#2", "the day of week field"),
+    ("", "must have 6 fields"), ("* * * * *", "must have 6 fields"), ("* * * * * * *", "must have 6 fields"), ("@reboot", "@daily"), ("@DAILY", "@daily"),
     ("@daily x", "@daily"), ("@every", "@every"), ("@every x", "duration"), ("@every 1", "duration"),
     ("@every 1d", "duration"), ("@every 1h 30m", "duration"), ("@every .s", "duration"), ("@every --1s", "duration"),
-    ("@every 2562047h47m16.854775808s", "too long"), ("TZ=UTC", "follows"), ("TZ=No/Where * * * * * *", "time zone"),
-    ("TZ=../UTC * * * * * *", "time zone"), ("TZ=/etc/passwd * * * * * *", "time zone"), ("TZ=America * * * * * *", "time zone"),
+    ("@every 2562047h47m16.854775808s", "at most about 292 years"), ("TZ=UTC", "schedule after the time zone"), ("TZ=No/Where * * * * * *", "unknown time zone"),
+    ("TZ=../UTC * * * * * *", "unknown time zone"), ("TZ=/etc/passwd * * * * * *", "unknown time zone"), ("TZ=America * * * * * *", "unknown time zone"),
 ])  # fmt: skip
 def test_invalid_expression_error_names_the_cause(expression, named):
-    with pytest.raises(QueryError, match=f"cron expression: .*{named}"):
+    with pytest.raises(QueryError, match=f"^cron expression.*{named}"):
         next_run(expression, at("2026-01-01T00:00:00"))
 
 
 @pytest.mark.parametrize("expression", [None, 5, b"* * * * * *", ["* * * * * *"]])
 def test_expression_must_be_a_string(expression):
-    with pytest.raises(QueryError, match="wants text"):
+    with pytest.raises(QueryError, match="must be a string"):
         next_run(expression, at("2026-01-01T00:00:00"))
 
 

@@ -56,7 +56,7 @@ def test_id_and_name_are_unique(adapter):
     added(adapter, cronid="id")
     with pytest.raises(DuplicateKeyError, match="already exists"):
         adapter.add_cron(a_cron("other", cronid="id"))
-    with pytest.raises(DuplicateKeyError, match="'cron' of colony 'c'.*already exists"):
+    with pytest.raises(DuplicateKeyError, match="'cron' in colony 'c'.*already exists"):
         adapter.add_cron(a_cron())
     added(adapter, colonyname="other")
     assert len(adapter.find_all_crons()) == 2

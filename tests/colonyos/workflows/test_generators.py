@@ -67,7 +67,7 @@ def test_id_and_name_are_unique(adapter):
     with pytest.raises(DuplicateKeyError, match="already exists"):
         adapter.add_generator(a_generator("other", generatorid="id"))
     again = a_generator()
-    with pytest.raises(DuplicateKeyError, match="'g' of colony 'c'.*already exists"):
+    with pytest.raises(DuplicateKeyError, match="'g' in colony 'c'.*already exists"):
         adapter.add_generator(again)
     assert again.generatorid == ""
     added(adapter, colonyname="other")
