@@ -264,7 +264,7 @@ def test_web_ui_in_a_browser(page, busy, tmp_path):
         browser.press("Enter")
         browser.until("document.querySelector('#documents strong').textContent === 'u005'")
         assert browser.ask("document.getElementById('plan').textContent").startswith(
-            "Index scan on n_1. Documents examined: "
+            "Index scan on n_1 ("
         )
         paper = "getComputedStyle(document.body).backgroundColor"
         light = browser.ask(paper)
