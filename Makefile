@@ -111,7 +111,7 @@ soak: build $(VENV)/.test
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
 
-# Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/testing.md.
+# Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/replication.md.
 SCHEDULES ?= 100000
 simulate: build $(VENV)/.test
 	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \

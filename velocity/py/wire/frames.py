@@ -1,4 +1,4 @@
-"""Message framing, in both directions. docs/internals/formats.md has the layout.
+"""Message framing, in both directions. docs/internals/wire-protocol.md has the layout.
 
 A message that is too large for one frame is split into fragments. All but the last have the flag
 MORE.

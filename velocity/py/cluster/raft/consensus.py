@@ -2,7 +2,7 @@
 
 pysyncobj provides candidacy, the voting rule, the AppendEntries consistency check, the commit rule
 and the choice of entries to send. Everything else is in this package, because unmodified pysyncobj
-loses acknowledged writes. docs/operations/clustering.md lists the changes.
+loses acknowledged writes. docs/internals/replication.md lists the changes.
 
 This class is not thread-safe. After an exception from any method the node must stop. Nodes are
 identified by name.
