@@ -101,7 +101,7 @@ def test_documents(page):
 @pytest.mark.parametrize(
     ("values", "status", "message"),
     [
-        ({"collection": "none"}, 404, "no collection 'none'"),
+        ({"collection": "none"}, 404, "collection 'none' does not exist"),
         ({}, 400, "collection name must be"),
         ({"collection": "users", "filter": "{n"}, 400, "invalid JSON"),
         ({"collection": "users", "filter": '{"$near": 1}'}, 400, "$near"),
