@@ -8,13 +8,13 @@ pytest.importorskip("pysyncobj")
 
 from conformance.documents.test_documents_verbs import (  # noqa: E402, F401
     test_count_with_a_filter,
+    test_database_has_the_document_methods,
     test_delete,
     test_insert,
     test_put,
-    test_the_same_verbs_on_the_database,
     test_update_merges,
 )
-from conformance.writes.test_batches import filled, test_every_kind_at_once  # noqa: E402, F401
+from conformance.writes.test_batches import filled, test_batch_with_every_operation_kind  # noqa: E402, F401
 
 from support.backends import BACKENDS  # noqa: E402
 

@@ -58,7 +58,7 @@ def test_each_method_has_a_generator_or_a_reason_to_be_left_out():
 
 
 def test_each_method_succeeds_in_the_short_run_and_fails_if_it_has_arguments():
-    """Otherwise the comparison says little about it."""
+    """Otherwise the comparison would barely test the method."""
     for package in ("numpy", "pandas", "pyarrow", "tantivy"):
         pytest.importorskip(package)
     succeeded, failed, with_arguments = set(), set(), set()

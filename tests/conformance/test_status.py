@@ -30,7 +30,7 @@ def test_counts(db):
     assert (db.stats().collections, db.stats().documents) == (2, 151)
 
 
-def test_uptime_rises(db):
+def test_uptime_increases(db):
     first = db.stats().uptime
     assert eventually(lambda: db.stats().uptime > first)
 

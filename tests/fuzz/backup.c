@@ -1,4 +1,4 @@
-/* backup.c: a backup: its header, then its blocks, each read as backup_load.c reads it. */
+/* backup.c: a backup's header and blocks, each read as backup_load.c reads it. */
 #include "backup/backup_file.h"
 #include "fuzz.h"
 #include "base/xxh3.h"
@@ -20,7 +20,7 @@ static void seal(uint8_t *data, size_t size) {
 
 DEFINE_SEALING_MUTATOR(seal)
 
-/* What was accepted is written again: the same bytes. */
+/* An accepted input encodes to the same bytes. */
 static void check_again(const backup_block *b, uint64_t seed, const uint8_t *data) {
     size_t size = backup_block_size(b->size);
     uint8_t *again = malloc(size);

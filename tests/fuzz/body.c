@@ -1,11 +1,11 @@
-/* body.c: two bodies of one collection, in what is done without Python: checking, walking, finding,
- * comparing, merging.
+/* body.c: two bodies of one collection, in the operations that run without Python: validation,
+ * iteration, lookup, comparison and merging.
  *
  * Input: u8 count of names, u16 size of the first body, the first body, the second.
  */
 #include "documents.h"
 
-/* Every field is found by its name: itself in a valid body, else the first of that name. */
+/* Lookup by name finds the field itself in a valid body, else the first of that name. */
 static void walk(const document *d) {
     vel_fields it;
     vel_field f;

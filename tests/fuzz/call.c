@@ -1,4 +1,4 @@
-/* call.c: a call of the replicated log, as the core reads the plain ones. */
+/* call.c: a call in the Raft log, in the simple form that the core decodes itself. */
 #include "documents.h"
 #include "value/value_inline.h"
 #include "write/plain_call.h"

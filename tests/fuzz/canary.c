@@ -1,4 +1,4 @@
-/* canary.c: a target with a fault in it. A fuzzer that does not find it finds nothing. */
+/* canary.c: a target with a deliberate bug, which proves that the fuzzer works. */
 #include "fuzz.h"
 
 static volatile uint8_t last;

@@ -1,8 +1,8 @@
-/* columns.c: the columns of documents.
+/* columns.c: column extraction from documents.
  *
- * Input: u8 count of names, u8 columns (0 to 3 and the ids' in bits 0 to 2; bit 7: all fields, too),
- * their paths, two documents. Rows are the first, then, as a slice of their own, the second and the
- * first again.
+ * Input: u8 count of names, u8 columns (bits 0 to 2: 0 to 3 columns and the id column; bit 7:
+ * also all fields), their paths, two documents. The rows are the first document and then, in a
+ * separate slice, the second and the first again.
  */
 #include "documents.h"
 #include "eval/column.h"
@@ -17,7 +17,7 @@ static bool has_text(uint8_t type) {
     return (type & (COLUMN_STRING | COLUMN_BYTES | COLUMN_OTHER)) != 0;
 }
 
-/* A row is what a value is; `at`: where its text begins. */
+/* Check a row against a value; `at` is the offset of its text. */
 static void check_row(const vel_column *c, size_t row, size_t at, const uint8_t *v,
                       const uint8_t *end) {
     static const uint8_t types[] = {
@@ -64,7 +64,7 @@ static void check_column(const vel_columns *x, const vel_column *c,
         if (has_text(type)) at = row_end(c, row);
     }
     CHECK(met == c->met && at <= c->text.size);
-    /* A field that is there twice leaves text that is no row's. */
+    /* A duplicate field leaves text that belongs to no row. */
     if (rows[0]->valid && rows[1]->valid) CHECK(at == c->text.size);
     check_characters(c);
 }

@@ -29,7 +29,7 @@ def read(target: str) -> dict[str, bytes]:
 
 def write(target: str, inputs: dict[str, bytes]) -> None:
     if spaced := [name for name in inputs if len(name.split()) != 1]:
-        sys.exit(f"the name of an input is one word, not {spaced[0]!r}")
+        sys.exit(f"an input name must be one word, got {spaced[0]!r}")
     lines = [f"{name} {b64encode(data).decode()}\n" for name, data in sorted(inputs.items())]
     (CORPUS / f"{target}.txt").write_text("".join(lines))
 
@@ -45,11 +45,11 @@ def unpack(target: str, directory: Path) -> None:
 
 
 def pack(target: str, directory: Path) -> None:
-    """Inputs that were kept before keep their names."""
+    """Replace the corpus with these files. Inputs that were already in it keep their names."""
     known = {data: name for name, data in read(target).items()}
     found = {path.name: path.read_bytes() for path in directory.iterdir()}
     named = {known.get(data, name[:NAME_MAX]): data for name, data in found.items()}
-    assert len(named) == len(set(found.values())), "two inputs of one name"
+    assert len(named) == len(set(found.values())), "two inputs have the same name"
     write(target, named)
 
 

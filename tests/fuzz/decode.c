@@ -8,13 +8,13 @@
 int LLVMFuzzerInitialize(int *argc, char ***argv);
 
 int LLVMFuzzerInitialize(int *argc, char ***argv) {
-    setenv("PYTHONMALLOC", "malloc", 1);  /* the sanitizer then knows every object */
+    setenv("PYTHONMALLOC", "malloc", 1);  /* lets the sanitizer track every object */
     Py_InitializeEx(0);
     CHECK(pycodec_init(PyExc_TypeError) == 0);
     return 0;
 }
 
-/* A result, or the one error that malformed bytes give. */
+/* Expect a result, or the one error that malformed bytes raise. */
 static bool decoded(PyObject *result) {
     if (result) return true;
     CHECK(PyErr_ExceptionMatches(PyExc_ValueError));
@@ -35,7 +35,7 @@ static void find_fields(const uint8_t *body, size_t size, vel_names *names) {
     }
 }
 
-/* Encoding what was decoded, and that once more, gives the same bytes. */
+/* Encoding a decoded value is stable across a second round trip. */
 static void encode_again(PyObject *fields, vel_names *names) {
     vel_buffer first = {0}, second = {0};
     CHECK(body_encode(fields, names, &first) == 0);
@@ -56,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     memcpy(body, data + 1, --size);
     vel_names *names = names_make(name_count);
     bool valid = body_validate(body, size, name_count, &where, &why) == VEL_OK;
-    for (int turn = 0; turn < 3; turn++) {  /* the third time the shape of the dict is known */
+    for (int turn = 0; turn < 3; turn++) {  /* the third decode uses the cached dict shape */
         PyObject *fields = body_decode(body, size, names);
         bool done = decoded(fields);
         CHECK(done || !valid);

@@ -1,12 +1,11 @@
-/* documents.h: for the targets that read documents: a collection's names and bodies cut out of an
- * input.
+/* documents.h: parses an input into a collection's names and bodies, for the targets that read
+ * documents.
  *
- * What reads bodies gets them from records whose frame in the log has its right checksum, so they
- * are what an encoder wrote, unless somebody made the file to harm. Opening does not check bodies
- * once more (that is `velocity verify`, with body_validate), so behind it everything must be right
- * on the bodies that body_validate accepts, and stay within their bytes on all others: answers may
- * then be wrong, memory is not. Targets read both kinds; CHECKs on answers hold for valid ones.
- * Conditions, paths and schemas come from callers and are never hostile.
+ * Readers get bodies from log frames with valid checksums, so a body is well formed unless the
+ * file was crafted. Open does not validate bodies (`velocity verify` does, with body_validate).
+ * Readers must therefore be correct on bodies that body_validate accepts, and stay in bounds on
+ * all others, where a wrong result is allowed. Targets read both kinds, and CHECK results only
+ * for valid bodies. Conditions, paths and schemas come from callers and are never hostile.
  */
 #ifndef VEL_FUZZ_DOCUMENTS_H
 #define VEL_FUZZ_DOCUMENTS_H
@@ -28,13 +27,13 @@ static inline vel_names *names_make(uint32_t count) {
     return names;
 }
 
-/* An input that is used up from its begin; zeros behind its end. */
+/* An input that is consumed from the start; reads past the end return zeros. */
 typedef struct { const uint8_t *at, *end; } input;
 
 static inline uint8_t input_byte(input *in) { return in->at < in->end ? *in->at++ : 0; }
 
 typedef struct {
-    uint8_t *record;      /* whole, of the id `d`; its last byte is the body's */
+    uint8_t *record;      /* complete, with the id `d`; ends with the body */
     uint8_t *object;      /* the body as a value */
     const uint8_t *body;
     size_t size;
@@ -87,7 +86,7 @@ static inline size_t input_path(input *in, char text[PATH_TEXT]) {
     return size;
 }
 
-/* The top-level field at a position, around the end; false: there is none. */
+/* The top-level field at a position, wrapping around; false if there is none. */
 static inline bool document_field(const document *d, uint32_t position, vel_field *out) {
     vel_fields it;
     if (!d->valid || fields_begin(&it, d->body, d->size) || !it.left) return false;

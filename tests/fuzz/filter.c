@@ -1,8 +1,9 @@
-/* filter.c: a filter on documents. The same conditions answered in the walk over the body, one by
- * one, and negated; a field is equal to itself.
+/* filter.c: a filter on documents. Conditions must agree when evaluated in one walk over the
+ * body, one by one, and negated. A field must equal itself.
  *
- * Input: u8 count of names, two documents, conditions: u8 filter_op | 0x80 when negated, and what
- * that takes, until the input ends. Values are those of the first document, when it is valid.
+ * Input: u8 count of names, two documents, then conditions until the input ends: u8 filter_op
+ * (0x80 is set when negated) and its operands. Values come from the first document, if it is
+ * valid.
  */
 #include "documents.h"
 #include "eval/filter.h"
@@ -16,7 +17,7 @@ typedef struct {
     const document *values;
 } builder;
 
-/* In place of a pattern of Python's. */
+/* Stands in for a Python regex. */
 static int fits(void *context, uint32_t text, const uint8_t *bytes, size_t size) {
     const document *d = context;
     CHECK(!d->valid || bytes == d->body || utf8_valid(bytes, size));
@@ -79,7 +80,7 @@ static void input_argument(builder *b, input *in, uint32_t node) {
         break;
     }
     case FILTER_ORDER:
-        b->f->needs_python = true;  /* lists may be on the way */
+        b->f->needs_python = true;  /* the path may cross arrays */
         n->order.text = input_byte(in);
         n->order.signs = input_byte(in) & 7;
         n->order.path = input_byte(in) % (b->f->path_count + 1);
@@ -90,13 +91,13 @@ static void input_argument(builder *b, input *in, uint32_t node) {
     }
 }
 
-/* A condition below `parent`; by_value: on the value at hand, and so without a path. */
+/* A condition below `parent`; by_value: it tests the current value and has no path. */
 static void input_condition(builder *b, input *in, uint32_t parent, bool by_value, uint32_t depth) {
     char text[PATH_TEXT];
     uint32_t node, path = 0;
     uint8_t first = input_byte(in);
     filter_op op = (filter_op)(first % OP_COUNT);
-    if (by_value && op == FILTER_ORDER) op = FILTER_EXISTS;  /* it is about a body */
+    if (by_value && op == FILTER_ORDER) op = FILTER_EXISTS;  /* it applies to a body */
     bool joins = op == FILTER_AND || op == FILTER_OR;
     bool inside = op == FILTER_ELEMENT || op == FILTER_ELEMENT_VALUE || op == FILTER_FIELDS;
     if (!by_value && !joins) {
@@ -154,7 +155,7 @@ static void check_together(const vel_names *names, const document *values, docum
     filter_close(&negated);
 }
 
-/* Each field equals itself, is among values and not past itself. */
+/* Each field equals itself, is in a set that contains it, and is not beyond itself. */
 static void check_same(vel_names *names, document *d, uint32_t position) {
     static const filter_op ops[] = {FILTER_EQ, FILTER_LTE, FILTER_GTE, FILTER_IN, FILTER_EXISTS};
     vel_filter f;

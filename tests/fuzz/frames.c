@@ -40,7 +40,7 @@ static outcome read_all(const uint8_t *data, size_t size, size_t piece) {
     return o;
 }
 
-/* What was read is written so that it reads the same. */
+/* Decoded messages round-trip through the encoder. */
 static void check_written(const uint8_t *data, size_t size) {
     vel_buffer out = {0}, again = {0};
     frame_reader reader = {0};

@@ -1,6 +1,5 @@
-/* fuzz.h: what the fuzz targets share. Each target is one C file of libFuzzer's form; tools/fuzz.sh
- * builds and runs them. They are run on hostile bytes: what they CHECK must hold for any.
- */
+/* fuzz.h: helpers shared by the fuzz targets. Each target is one libFuzzer C file, built and run
+ * by tools/fuzz.sh. The input is hostile: every CHECK must hold for any bytes. */
 #ifndef VEL_FUZZ_H
 #define VEL_FUZZ_H
 
@@ -27,9 +26,9 @@ __attribute__((constructor)) static void heed_limit(void) {
     signal(SIGXCPU, end_in_order);
 }
 
-/* libFuzzer's own mutation. A target whose input carries checksums defines LLVMFuzzerCustomMutator,
- * which mutates and then, in all but one of SEAL_NOT_IN, makes the checksums right again: otherwise
- * nothing behind them would ever be reached. */
+/* libFuzzer's default mutator. A target whose input has checksums defines
+ * LLVMFuzzerCustomMutator, which mutates and then repairs the checksums, except once in
+ * SEAL_NOT_IN times. Otherwise the code after the checksum test would never be reached. */
 #define SEAL_NOT_IN 16
 size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t size_max);
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t size_max, unsigned int seed);

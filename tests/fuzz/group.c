@@ -1,8 +1,9 @@
-/* group.c: documents gathered by a key.
+/* group.c: documents grouped by a key.
  *
- * Input: u8 count of names, u8 shape (paths of the key: bits 0 and 1; an object of them: bit 2;
- * fields: bits 3 to 5), the paths of the key, for each field its group_op and path, two documents.
- * They are given in turns, twice. The first field of the groups counts them.
+ * Input: u8 count of names, u8 shape (bits 0 and 1: paths of the key; bit 2: the key is an
+ * object; bits 3 to 5: fields), the paths of the key, a group_op and a path for each field, two
+ * documents. The documents are added alternately, twice each. The first field of a group is its
+ * count.
  */
 #include "documents.h"
 #include "eval/group.h"
@@ -25,7 +26,7 @@ static void group_build(vel_group *g, const vel_names *names, input *in) {
     }
 }
 
-/* What is kept of a field is in order before (MIN) or after (MAX) a document's. */
+/* The accumulated value sorts before (MIN) or after (MAX) each document's value. */
 static void check_best(const vel_group *g, const group_field *f, const group_result *r,
                        const document *d) {
     const uint8_t *end = NULL;
@@ -37,7 +38,7 @@ static void check_best(const vel_group *g, const group_field *f, const group_res
     CHECK(f->op == GROUP_MIN ? order <= 0 : order >= 0);
 }
 
-/* Returns how many documents a group is of. */
+/* Returns the number of documents in a group. */
 static uint64_t check_group(const vel_group *g, uint32_t i, const document *a, const document *b) {
     const group_entry *entry = &g->groups[i];
     CHECK(entry->key + entry->key_size <= g->bytes.size);

@@ -1,4 +1,4 @@
-/* id.c: ids, beside a second and slower reading of UTF-8. */
+/* id.c: id validation, compared with a slower reference UTF-8 decoder. */
 #include "fuzz.h"
 #include "value/record.h"
 
@@ -6,7 +6,7 @@ static uint32_t continuation(const uint8_t *p, const uint8_t *end) {
     return p < end && (*p & 0xC0) == 0x80 ? *p & 0x3Fu : UINT32_MAX;
 }
 
-/* The code point at *p, which moves behind it; UINT32_MAX when there is none. */
+/* Decode the code point at *p and advance *p; UINT32_MAX if it is invalid. */
 static uint32_t code_point(const uint8_t **p, const uint8_t *end) {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
     uint8_t first = *(*p)++;

@@ -81,7 +81,7 @@ static void check_same(const index_keys *a, const index_keys *b) {
     }
 }
 
-/* The values that a write finds must lead to the keys that the body alone has. */
+/* The values that a write extracts must give the same keys as the body alone. */
 static void check_found(indexed *x, const document *d, const index_value *values,
                         const index_keys *wanted) {
     index_keys found;

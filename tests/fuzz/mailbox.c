@@ -1,6 +1,6 @@
-/* mailbox.c: what a server takes out of the memory that it shares with a client.
+/* mailbox.c: a request that the server reads from the memory it shares with a client.
  *
- * Input: u8 kind, u32 size, then the bytes that lie there.
+ * Input: u8 kind, u32 size, then the contents of the mailbox.
  */
 #include "serve/mailbox.h"
 #include "fuzz.h"

@@ -1,9 +1,9 @@
-"""Write the first seeds of each fuzz target, cut from the files of a small database.
+"""Write the initial seeds of each fuzz target, extracted from the files of a small database.
 
     python tests/fuzz/make_seeds.py
 
-They are made once: what the fuzzer found on the way from them is kept beside them. A new kind of file or value needs
-new seeds: then run it again, and keep what is new.
+The seeds are generated once, and the corpus also holds the inputs that the fuzzer derived from
+them. When a new kind of file or value needs seeds, run this again and keep the new ones.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def fill(db):
 
 
 def cut_files(directory, when):
-    """The files as they are, and of the segments the names and one record of each combination of flags."""
+    """Add each file, and from the segments the names and one record per combination of flags."""
     from velocity._core.testing import storage
 
     corpus_file.add("manifest", when, (directory / "MANIFEST").read_bytes())
@@ -78,7 +78,8 @@ def encode_bodies():
 
 
 def seed_readers():
-    """Two documents each; tests/fuzz/documents.h says how paths are written, the targets what comes before them."""
+    """Add seeds of two documents each. documents.h describes the encoding of paths, and each target
+    describes the bytes before them."""
     from velocity._core.codec import Codec
 
     codec = Codec()
@@ -118,7 +119,7 @@ def seed_backup(db, name, directory):
 
 
 def frames_of(*messages):
-    """Each (request, kind, payloads): those of one message in frames of their own."""
+    """Encode (request, kind, payloads) messages, with one frame per payload."""
     return b"".join(
         struct.pack("<IIBBH", len(payload) + 8, request, kind, n < len(payloads) - 1, 0) + payload
         for request, kind, payloads in messages
@@ -127,7 +128,7 @@ def frames_of(*messages):
 
 
 def seed_wire():
-    """Requests of a collection with the number 1 and two names, their answers, and frames of them."""
+    """Add requests, replies and frames for a collection with the number 1 and two field names."""
     import velocity
     from velocity._core.engine import FastPathHandler, RemoteNames
 
@@ -173,7 +174,7 @@ def seed_wire():
 
 
 def seed_calls():
-    """For a collection "c" with the number 2, which knows the names n0 and n1."""
+    """Add calls for a collection "c" with the number 2 and the field names n0 and n1."""
     from velocity.py.wire.values import encoded
 
     nested = {"n0": [1.5, "é", {"n1": None}], "n1": {"n0": "x" * 300}}
@@ -193,7 +194,7 @@ def seed_sent():
 
 
 def seed_runs(directory):
-    """The list of a database, and a run of two leaves."""
+    """Add the run manifest of a database, and a run with two leaves."""
 
     def page(level, *entries):
         body = b"".join(entries)

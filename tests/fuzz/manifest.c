@@ -24,7 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     }
     vel_buffer again = {0};
     if (m.next_address) CHECK(manifest_encode(&m, &again) == VEL_OK);
-    if (m.whole)  /* the slots apart */
+    if (m.whole)  /* except the slots */
         CHECK(again.size == size && memcmp(again.data, data, manifest_slot(0)) == 0 &&
               memcmp(again.data + MANIFEST_HEADER_SIZE, data + MANIFEST_HEADER_SIZE,
                      size - MANIFEST_HEADER_SIZE) == 0);

@@ -16,7 +16,7 @@ static void check_names(const vel_names *n) {
     }
 }
 
-/* What was read is written so that it reads the same. */
+/* Decoded names round-trip through the encoder. */
 static void check_export(const vel_names *n) {
     vel_buffer out = {0}, again = {0};
     vel_names *copy = names_new();

@@ -1,7 +1,7 @@
-/* order.c: values in their order, and the keys that memcmp puts in the same.
+/* order.c: the order of values, and order keys that memcmp must sort the same way.
  *
- * Input: u8 count of names, two documents. Every top-level value of the one is compared with every
- * one of the other, and the documents themselves, as objects.
+ * Input: u8 count of names, two documents. Each top-level value of one is compared with each of
+ * the other, and the documents are compared as objects.
  */
 #include "documents.h"
 #include "value/value_key.h"

@@ -1,4 +1,4 @@
-/* path.c: a path through a body, the fast way and the one that enters lists; and paths themselves.
+/* path.c: path parsing, and path lookup in a body with and without array traversal.
  *
  * Input: u8 count of names, a path (documents.h), a document, a path as text.
  */
@@ -35,7 +35,7 @@ static void walk(const vel_path *p, const document *d) {
     CHECK(path_visit(p, d->body, d->size, visit, &few) && few.count == few.stop_at);
 }
 
-/* What is compiled has the text's parts. */
+/* The compiled path has the same parts as the text. */
 static void compile(const uint8_t *text, size_t size) {
     vel_path p;
     vel_status status = path_compile(&p, text, size);

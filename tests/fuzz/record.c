@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     CHECK(r.size <= size && r.body + r.body_size == data + r.size);
     CHECK(record_version(data) == r.version && record_expiry(data) == r.expiry);
     CHECK(record_has_id(data, r.id, r.id_size));
-    /* Nothing has two encodings. */
+    /* A record has exactly one encoding. */
     CHECK(record_measure(&r) == record_size(data));
     uint8_t *again = malloc(r.size);
     record_write(&r, again);

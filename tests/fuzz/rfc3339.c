@@ -1,4 +1,4 @@
-/* rfc3339.c: a text as a time, beside a second reader of it. */
+/* rfc3339.c: timestamp parsing, compared with a reference parser. */
 #include "value/rfc3339.h"
 #include "fuzz.h"
 #include "value/value.h"
@@ -9,7 +9,7 @@ static bool digits(const char *s, int count) {
     return true;
 }
 
-/* Written as the C library has it: fields by position, days counted one by one. */
+/* The reference parser: fields by position, days counted one by one. */
 static bool read_slowly(const char *s, int64_t *utc_us, int64_t *east_us) {
     static const int lengths[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
     int year, month, day, hour, minute, second, zone_hour, zone_minute, length = 0;

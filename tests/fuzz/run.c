@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define PAGES_MAX 6u
-#define STEPS_MAX 5000  /* pages may name one child again and again */
+#define STEPS_MAX 5000  /* pages may refer to the same child repeatedly */
 
 static vel_directory folder;
 static run_page_cache kept;
@@ -21,7 +21,7 @@ static void remove_folder(void) {
     rmdir(folder_path);
 }
 
-/* The one file, emptied. */
+/* The reused file, truncated. */
 static FILE *new_file(void) {
     if (!*file_path) {
         CHECK(mkdtemp(folder_path) && directory_open(&folder, folder_path, NULL) == VEL_OK);

@@ -1,4 +1,4 @@
-"""Kept inputs of the fuzz target of runs and their list, for test_corpus.py."""
+"""Replays the corpus of the fuzz target for runs and the run manifest, for test_corpus.py."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def sealed(data):
 
 
 def pages_of(data):
-    """As run.c makes them."""
+    """Split the input into pages as run.c does."""
     pages = []
     while len(data) >= 2 and len(pages) < PAGES_MAX:
         size = int.from_bytes(data[:2], "little") % (PAGE - 3)
@@ -32,9 +32,9 @@ def pages_of(data):
 
 
 def write_run(directory, pages):
-    """A run of these pages, and a list that names it alone."""
+    """Write a run with these pages, and a run manifest that lists only this run."""
     if not pages:
-        raise ValueError("it has no page")
+        raise ValueError("the run has no pages")
     header = sealed(struct.pack("<8sIIQQ", b"VELRUN01", 2, PAGE, ID, 0)).ljust(PAGE, b"\0")
     (directory / f"{ID:010x}.run").write_bytes(header + b"".join(pages))
     listed = (directory / "RUNS").read_bytes()
@@ -50,7 +50,7 @@ def write_run(directory, pages):
 
 
 def run(data):
-    """`verify` reads it to its end, or names the file."""
+    """`verify` either reads the whole file or reports it as corrupt."""
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         with velocity.open(directory) as db:
@@ -60,4 +60,4 @@ def run(data):
         else:
             write_run(directory, pages_of(data[1:][1 + sum(data[1:2]) :]))
         if any(".run" in error or "RUNS" in error for error in velocity.verify(directory).errors):
-            raise ValueError("it is damaged")
+            raise ValueError("the file is corrupt")

@@ -9,7 +9,7 @@
 #include "value/schema.h"
 #include "value/value_parts.h"
 
-/* A body of this field alone, which has the value of a document's. */
+/* A body with only this field, whose value comes from a document. */
 static size_t default_body(const vel_names *names, const char *name, size_t name_size,
                            const vel_field *from, uint8_t *out) {
     uint8_t *p = out;

@@ -33,7 +33,7 @@ DEFINE_SEALING_MUTATOR(seal)
 
 int LLVMFuzzerInitialize(int *argc, char ***argv);
 
-/* What the core seals is right already: the checksums above are the core's. */
+/* Frames sealed by the core must not change: the checksums above are the core's. */
 int LLVMFuzzerInitialize(int *argc, char ***argv) {
     uint64_t whole[26], sealed[26];
     uint8_t *data = (uint8_t *)whole, *frame = data + SEGMENT_HEADER_SIZE;

@@ -1,8 +1,8 @@
-/* sort.c: documents put in order.
+/* sort.c: sorting of documents.
  *
- * Input: u8 count of names, u8 shape (fields, 1 to 3: bits 0 and 1; descending: bits 2 to 4; one
- * more, the id: bit 5; how many are wanted: bits 6 and 7), the paths, two documents. They are given
- * in turns, twice.
+ * Input: u8 count of names, u8 shape (bits 0 and 1: 1 to 3 fields; bits 2 to 4: descending; bit
+ * 5: also sort by id; bits 6 and 7: the limit), the paths, two documents. The documents are
+ * added alternately, twice each.
  */
 #include "documents.h"
 #include "value/path.h"
@@ -11,7 +11,7 @@
 
 #define GIVEN 4u
 
-/* The one value of the field, or NULL: missing, or a list is in it or on the way. */
+/* The field's single value, or NULL if it is missing or the path meets an array. */
 static const uint8_t *only_value(const sort_field *f, const uint8_t *record, const uint8_t **end) {
     vel_record r;
     bool list;

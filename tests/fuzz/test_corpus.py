@@ -1,7 +1,8 @@
-"""Every corpus input of the fuzz targets, through the extensions: an answer or the reader's own error, and what is accepted
-is written back as it was.
+"""Replays every corpus input through the extension modules.
 
-The targets check more (tests/fuzz/*.c, `make fuzz`); this runs wherever the tests do, and under sanitizers in `make asan`.
+Each input must produce a result or the reader's own error, and an accepted input must encode to the
+same bytes. The fuzz targets check more (tests/fuzz/*.c, `make fuzz`); this file runs with the other
+tests, and under sanitizers in `make asan`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.filter import value_order
 from velocity._core.testing import storage
 
-TIME = 4  # its number among the types of fields
+TIME = 4  # the number of the TIME field type
 HEADER = 128  # bytes of a segment's header
 
 
@@ -99,7 +100,7 @@ def names(data):
 
 
 def id(data):
-    """As Python reads UTF-8."""
+    """Id validation agrees with Python's UTF-8 decoder."""
     try:
         good = len(data.decode().encode()) in range(1, 1025)
     except UnicodeDecodeError:
@@ -113,7 +114,7 @@ def id(data):
 
 
 def path(data):
-    """The fast way and the one that enters lists."""
+    """The fast path lookup agrees with the one that traverses arrays."""
     input = Input(data)
     codec, dotted, one = names_of(input.byte() % 64), input.path(), input.body()
     found, values = codec.path_value(one, dotted), codec.path_values(one, dotted)
@@ -135,7 +136,7 @@ def order(data):
 
 
 def fitted(codec, fields, body, mode=1, strict=False):
-    """As stored under a schema; a refusal is an answer, too, and as good as a malformed body."""
+    """Return the body as stored under a schema. A schema violation counts as a malformed body."""
     try:
         return SchemaCheck(codec, (strict, fields)).fit(body, mode)
     except SchemaError as error:
@@ -143,7 +144,7 @@ def fitted(codec, fields, body, mode=1, strict=False):
 
 
 def schema(data):
-    """What is stored is valid and fits as it is."""
+    """The stored form is valid, and conforms to the schema unchanged."""
     input = Input(data)
     codec, shape = names_of(input.byte() % 64), input.byte()
     drawn = [(input.byte() % 64, input.byte()) for _ in range(shape & 7)]
@@ -156,7 +157,7 @@ def schema(data):
 
 
 def rfc3339(data):
-    """As Python reads it, where it can."""
+    """The parser agrees with Python's, for the forms that Python supports."""
     codec, text = Codec(), data.decode()
     time = codec.decode(fitted(codec, [("t", TIME, True)], codec.encode({"t": text})))["t"]
     with suppress(ValueError):  # not the short forms of seconds
@@ -169,14 +170,14 @@ def compressed(data):
 
 
 def backup(data):
-    """What verify finds good can be restored."""
+    """A backup that passes verify can be restored."""
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "backup")
         path.write_bytes(data)
         report = velocity.verify(path)
         try:
             velocity.restore(path, Path(directory, "new"))
-        except BackupError:  # it needs the one before it
+        except BackupError:  # an incremental backup needs its base
             assert report.ok
             return
         assert report.ok
@@ -190,7 +191,7 @@ TARGETS = [
 def accepts(target, data):
     try:
         target(data)
-    except SchemaError:  # not a reader's error: what was decoded could not be encoded
+    except SchemaError:  # not a reader's error: a decoded value could not be encoded
         raise
     except (CorruptionError, ValueError):
         return False
@@ -198,8 +199,8 @@ def accepts(target, data):
 
 
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
-def test_kept_inputs(target):
-    """Some are accepted and some refused, so that both ways are walked."""
+def test_corpus_has_accepted_and_rejected_inputs(target):
+    """The corpus must exercise both the success path and the error path."""
     accepted = [accepts(target, data) for data in corpus_file.read(target.__name__).values()]
     assert any(accepted)
     assert not all(accepted)
@@ -211,15 +212,15 @@ def test_every_target_is_replayed():
     assert corpus_file.targets() == harnesses
 
 
-def test_the_sources_that_targets_are_built_of_are_there():
+def test_sources_listed_in_the_fuzz_script_exist():
     root = Path(__file__).parents[2]
     named = re.findall(r"^(?:core|codec)=\(([^)]*)", (root / "tools" / "fuzz.sh").read_text(), re.M)
     assert len(named) == 2
     assert set(" ".join(named).split()) <= {path.stem for path in root.glob("velocity/_core/*/*.c")}
 
 
-def test_inputs_go_out_and_come_back(tmp_path, monkeypatch):
-    """Also those that no text could hold, under the names they had."""
+def test_unpack_and_pack_round_trip(tmp_path, monkeypatch):
+    """Binary inputs survive too, and keep their names."""
     monkeypatch.setattr(corpus_file, "CORPUS", tmp_path)
     inputs = {"empty": b"", "all": bytes(range(256)), "cut-off": b"\0\n x"}
     corpus_file.write("one", inputs)

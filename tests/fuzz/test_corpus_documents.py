@@ -1,7 +1,7 @@
-"""Kept inputs of the targets that read documents, as documents in a log whose checksums are right: whatever their bytes
-are, opening and queries give answers or say that a document is malformed.
+"""Replays the corpus of the document targets as documents in a log with valid checksums.
 
-The targets check more, of each reader alone (tests/fuzz/*.c, `make fuzz`).
+For any bytes, opening and querying either succeed or report a malformed document. The fuzz targets
+check each reader in more detail (tests/fuzz/*.c, `make fuzz`).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from velocity import CorruptionError, QueryError, SchemaError
 from velocity._core.filter import Filter
 
 NAMES = [f"n{n}" for n in range(64)]
-REFUSED = (ValueError, CorruptionError)  # what readers and the decoder say of a malformed body
+REFUSED = (ValueError, CorruptionError)  # raised for a malformed body
 
 
 def decoded(data):
@@ -30,7 +30,7 @@ def decoded(data):
 
 
 def valid(bodies):
-    """The ids of the bodies in which every byte is right."""
+    """Yield the ids of the bodies that pass validation."""
     codec = names_of(len(NAMES))
     for number, body in enumerate(bodies):
         with suppress(ValueError):
@@ -39,7 +39,7 @@ def valid(bodies):
 
 
 def filter(log, input):
-    """Of valid documents those match whose fields do, taken out of the database."""
+    """A valid document matches in the database exactly if its decoded fields match."""
     input.byte()
     bodies = [input.body(), input.body()]
     with log.open(bodies) as data:
@@ -59,7 +59,7 @@ def filter(log, input):
                     alone = Filter({name: condition})
                 except QueryError:
                     continue
-                with suppress(*REFUSED):  # a pattern on a text that is none
+                with suppress(*REFUSED):  # a regex on invalid UTF-8
                     found = {document.id for document in data.find({name: condition})}
                     assert found & documents.keys() == {
                         id for id in documents if alone.matches(documents[id])
@@ -68,7 +68,7 @@ def filter(log, input):
 
 
 def keys(log, input):
-    """An index finds what is found without."""
+    """A query returns the same documents with and without an index."""
     input.byte()
     count = input.byte() % 4 + 1
     paths = [input.path() for _ in range(count)]
@@ -139,8 +139,9 @@ def log(tmp_path_factory):
 
 
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
-def test_kept_inputs(target, log):
-    """Some are of two documents that can be decoded, and some are not."""
+def test_corpus_has_valid_and_malformed_documents(target, log):
+    """The corpus must have inputs whose two documents both decode, and inputs where one
+    does not."""
     whole = [target(log, Input(data)) for data in corpus_file.read(target.__name__).values()]
     assert any(whole)
     assert not all(whole)

@@ -1,4 +1,4 @@
-"""Kept inputs of the fuzz targets of the wire, for test_corpus.py."""
+"""Replays the corpus of the wire protocol's fuzz targets, for test_corpus.py."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from velocity.py.wire.values import decode_value, decoded, encoded
 
 
 def frames(data):
-    """As the client reads them: every message, then the end between two."""
+    """Read frames as the client does: every message, then EOF at a message boundary."""
     sender, receiver = socket.socketpair()
     with sender, receiver:
         sender.sendall(data[1:])
@@ -33,7 +33,8 @@ def frames(data):
 
 
 def fast_path(data):
-    """A request is answered or refused, and the database stays readable. An answer is understood or refused."""
+    """A request is served or rejected, and the database stays readable. A reply is decoded or
+    rejected."""
     kind, payload = data[0], data[2:]
     if kind > 127:
         names = RemoteNames("users", 1)
@@ -53,7 +54,7 @@ def fast_path(data):
 
 
 def mailbox(data):
-    """What lies there is answered, or refused as on the connection."""
+    """A request in the mailbox is served or rejected, as on the connection."""
     kind, size = data[0], int.from_bytes(data[1:5], "little")
     with tempfile.TemporaryDirectory() as directory, velocity.open() as db:
         users = db.create_collection("users")
@@ -63,7 +64,7 @@ def mailbox(data):
             MailCaller(server.addresses[0], users) as caller,
         ):
             if caller.ask(kind, data[5 : 5 + size].ljust(min(size, 1 << 20), b"\0")) is WAITING:
-                raise ValueError("it was refused")
+                raise ValueError("the request was rejected")
 
 
 def call(data):
@@ -88,7 +89,7 @@ def call(data):
 
 
 def write_codec(data):
-    """A node stores the write that the bytes are decoded to, and its note."""
+    """A node stores the write that the bytes decode to, and its clock record."""
     with velocity.open(storage_mode="memory-only") as db:
         documents, notes = db.create_collection("documents"), db.create_collection("notes")
         LastWriteWinsBatch(documents, notes, [data], None, decode_value).apply()

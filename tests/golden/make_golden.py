@@ -118,7 +118,7 @@ def fill(db) -> None:
     history.insert("\N{SNOWMAN} id", {})
     history.insert("i" * 1024, {"long": "id"})
     history.insert("after compaction", {"n": 1})
-    # In segments of large documents only, hints pay.
+    # Hint files are only worthwhile for segments that have only large documents.
     large = db.create_collection("large")
     for n in range(20):
         large.insert(f"large {n}", {"data": bytes([n]) * 20_000})

@@ -1,4 +1,5 @@
-"""Directories of format version 1, made once, are readable in every durable mode by every later version."""
+"""Every later version can read the checked-in directory of format version 1, in every
+durable mode."""
 
 from __future__ import annotations
 
@@ -49,7 +50,7 @@ def test_verify(golden):
     golden.verify()
 
 
-def test_expiry_levels_and_times(golden):
+def test_expiry_consistency_levels_and_timestamps(golden):
     db = golden.open()
     history = db["history"]
     assert history["expires"].expires.year >= 2070
@@ -74,7 +75,7 @@ def test_schema_and_indexes(golden):
         described.insert("b", {"mail": "b", "other": 1})
 
 
-def test_it_can_be_written_to(golden):
+def test_golden_directory_is_writable(golden):
     db = golden.open()
     history = db["history"]
     assert history.update("many versions", {"$inc": {"n": 1}}) == 301
@@ -94,8 +95,9 @@ def test_it_can_be_written_to(golden):
     check_contents(golden.reopen())
 
 
-def test_the_first_opening_may_be_cut_off_anywhere(golden, tmp_path):
-    """By a kill or a power cut after each call on files, up to the end of its first compaction."""
+def test_first_open_survives_a_crash_at_any_point(golden, tmp_path):
+    """Simulates a kill and a power loss after each file operation, up to the end of the first
+    compaction."""
     disk = Disk(
         golden.path, synced({path.name: path.read_bytes() for path in golden.path.iterdir()})
     )
@@ -118,7 +120,7 @@ def test_the_first_opening_may_be_cut_off_anywhere(golden, tmp_path):
         shutil.rmtree(left.path)
 
 
-def test_what_is_written_today_reads_the_same(durable):
+def test_current_version_writes_the_same_contents(durable):
     """The script still writes what the golden file holds."""
     with durable.open() as db:
         make_golden.fill(db)

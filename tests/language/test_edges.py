@@ -1,4 +1,5 @@
-"""Edges of the language. The last value of each case in edges.json is what MongoDB 8.3.7 answered."""
+"""Edge cases of the query language. The last value of each case in edges.json is the result from
+MongoDB 8.3.7."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def things():
 @pytest.mark.parametrize("path", ["a", "a.b"])
 @pytest.mark.parametrize("direction", ["", "-"])
 @pytest.mark.parametrize("lists", [True, False])
-def test_the_same_with_and_without_an_index(path, direction, lists):
+def test_results_are_the_same_with_and_without_an_index(path, direction, lists):
     with velocity.open() as db:
         things = db.create_collection("things")
         kept = [value for value in VALUES if lists or "[" not in repr(value)]
@@ -44,17 +44,17 @@ def test_the_same_with_and_without_an_index(path, direction, lists):
         ]
         filters += [{path: {"$gte": 1}, **filter} for filter in filters]
         plain = [sorted(each.id for each in things.find(filter)) for filter in filters]
-        for filter, ids in zip(filters, plain):  # not by the core
+        for filter, ids in zip(filters, plain):  # evaluated in Python
             stage = [{"$skip": 0}, {"$match": filter}]
             assert sorted(each["_id"] for each in things.aggregate(stage)) == ids, filter
         things.create_index(f"{direction}{path}")
         for filter, ids in zip(filters, plain):
-            for _ in range(2):  # a kept plan
+            for _ in range(2):  # the second query uses the cached plan
                 assert sorted(each.id for each in things.find(filter)) == ids, filter
             assert things.count(filter) == len(ids), filter
 
 
-def test_it_uses_the_index():
+def test_comparison_with_a_constant_uses_an_index():
     with velocity.open() as db:
         jobs = db.create_collection("jobs")
         jobs.put_many((f"{n}", {"n": n, "m": n % 7}) for n in range(5000))
@@ -70,7 +70,7 @@ def test_it_uses_the_index():
         assert jobs.explain({"$expr": {"$gt": ["$n", "$m"]}})["plan"] == "scan"
 
 
-def test_fields_are_compared_by_the_core(things):
+def test_field_comparisons_agree_with_the_pipeline(things):
     pairs = [
         ({"$gt": ["$a", "$c"]}),
         {"$eq": ["$c", "$a"]},
@@ -85,14 +85,14 @@ def test_fields_are_compared_by_the_core(things):
         assert found == sorted(each["_id"] for each in staged)
 
 
-def test_ids_and_wholes(things):
+def test_id_and_root_in_expr_and_json_schema(things):
     assert [each.id for each in things.find({"$expr": {"$eq": ["$_id", "05"]}})] == ["05"]
     assert things.count({"$expr": {"$gt": ["$_id", 5]}}) == len(things)
     assert things.count({"$expr": {"$eq": ["$$ROOT.a", 5]}}) == 1
     assert things.count({"$jsonSchema": {"required": ["_id", "a"]}}) == len(things) - 1
 
 
-def test_a_random_share():
+def test_sample_rate_matches_a_fraction():
     random.seed(5)
     with velocity.open() as db:
         some = db.create_collection("some")

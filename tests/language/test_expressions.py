@@ -1,4 +1,4 @@
-"""Every expression operator gives what MongoDB's documentation says, in a pipeline and in $expr."""
+"""Every expression operator behaves as MongoDB documents it, in a pipeline and in $expr."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ def test_every_operator_has_a_case():
     assert all(len(given) for given in cases.EXPRESSIONS.values())
 
 
-def test_refusals_say_that_a_value_is_missing(some):
+def test_error_identifies_a_missing_value(some):
     with pytest.raises(
-        velocity.QueryError, match=r"\$in: wants a list to look in, not a missing value"
+        velocity.QueryError, match=r"\$in: the second argument must be a list, got a missing value"
     ):
         some.aggregate([{"$project": {"is": {"$in": [1, "$absent"]}}}])

@@ -1,4 +1,4 @@
-"""Stages give what MongoDB's documentation says, with and without indexes; $out and $merge write."""
+"""Stages behave as MongoDB documents them, with and without indexes; $out and $merge write."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ OTHERS = {  # cases of their own, here or in tests/conformance/queries/test_aggr
 
 
 def alike(a, b):
-    """Whether results are equal, floats nearly."""
+    """Return whether the results are equal, with a tolerance for floats."""
     if isinstance(a, float) or isinstance(b, float):
         return type(a) is type(b) and math.isclose(a, b, rel_tol=1e-12)
     if isinstance(a, dict):
@@ -135,7 +135,7 @@ def test_merge_by_other_fields(sales, db):
 def test_merge_writes_all_or_nothing(sales, db):
     sums = db.create_collection("sums")
     sums.put("d", {})
-    with pytest.raises(QueryError, match="there is a document 'd' already"):
+    with pytest.raises(QueryError, match="document 'd' already exists"):
         sales.aggregate([{"$merge": {"into": "sums", "whenMatched": "fail"}}])
     assert list(sums) == ["d"]
 
@@ -157,13 +157,16 @@ def test_a_failed_output_creates_no_collection(sales, db, stages):
 REFUSED = {
     "out in the middle": (
         [{"$out": "x"}, {"$limit": 1}],
-        r"stage 0: \$out: wants to be the last stage",
+        r"stage 0: \$out: must be the last stage",
     ),
-    "out in a facet": ([{"$facet": {"a": [{"$out": "x"}]}}], r"\$out: not inside \$facet"),
-    "documents behind": ([{"$limit": 1}, {"$documents": []}], "wants to be the first stage"),
+    "out in a facet": (
+        [{"$facet": {"a": [{"$out": "x"}]}}],
+        r"\$out: cannot be used inside \$facet",
+    ),
+    "documents not first": ([{"$limit": 1}, {"$documents": []}], "must be the first stage"),
     "boundaries": (
         [{"$bucket": {"groupBy": "$n", "boundaries": [3, 1]}}],
-        "wants values that ascend",
+        "boundaries must be strictly ascending",
     ),
     "outside": (
         [{"$bucket": {"groupBy": "$n", "boundaries": [0, 5]}}],
@@ -171,31 +174,31 @@ REFUSED = {
     ),
     "series": (
         [{"$bucketAuto": {"groupBy": "$n", "buckets": 1, "granularity": "R6"}}],
-        "'R6' is no series",
+        "unknown series 'R6'",
     ),
-    "root": ([{"$replaceWith": "$n"}], "wants an object as the new document, not int"),
+    "root": ([{"$replaceWith": "$n"}], "the new document must be a dict, got int"),
     "window": (
         [{"$setWindowFields": {"output": {"a": {"$sum": 1, "window": {"documents": [-1, 1]}}}}}],
-        "wants a sortBy",
+        "a bounded window requires sortBy",
     ),
-    "redact": ([{"$redact": "$n"}], r"wants \$\$KEEP"),
+    "redact": ([{"$redact": "$n"}], r"must evaluate to \$\$KEEP"),
     "variable": (
         [{"$lookup": {"from": "x", "as": "a", "pipeline": [{"$match": {"$expr": "$$who"}}]}}],
-        r"'\$\$who': unknown variable",
+        r"unknown variable '\$\$who'",
     ),
-    "union": ([{"$unionWith": {"coll": 1}}], "coll: wants a collection's name"),
+    "union": ([{"$unionWith": {"coll": 1}}], "coll must be a collection name, got 1"),
 }
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_refused(name, sales):
+def test_invalid_stage_is_rejected(name, sales):
     pipeline, text = REFUSED[name]
     with pytest.raises(QueryError, match=text):
         sales.aggregate(pipeline)
 
 
 @pytest.mark.parametrize("path", ["k", "_id", "o.k"])
-def test_a_join_by_an_index_is_the_same(path):
+def test_lookup_is_the_same_with_and_without_an_index(path):
     with velocity.open() as db:
         left, right = db.create_collection("left"), db.create_collection("right")
         values = ["5", None, ["7", "8"], [], "none", 5]
@@ -216,7 +219,7 @@ def test_a_join_by_an_index_is_the_same(path):
                 )
 
 
-def test_what_comes_first_uses_indexes():
+def test_leading_stages_use_indexes():
     with velocity.open() as db:
         jobs = db.create_collection("jobs")
         jobs.put_many((f"{n}", {"n": n, "g": n % 3}) for n in range(25_000))

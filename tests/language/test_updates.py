@@ -1,4 +1,4 @@
-"""Updates of elements in lists, by pipelines, and the operators beside, from MongoDB's documentation."""
+"""Array element updates, pipeline updates and related operators, as MongoDB documents them."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ UPDATES = {
 
 
 @pytest.mark.parametrize("name", UPDATES)
-def test_every_way_does_the_same(name, db):
+def test_every_update_method_gives_the_same_result(name, db):
     filter, update, array_filters, changed = UPDATES[name]
     wanted = {key: value for key, value in {**START, **changed}.items() if value is not ...}
     things = db.create_collection("things")
@@ -98,41 +98,66 @@ def test_every_way_does_the_same(name, db):
 
 
 REFUSED = {
-    "no match": ({"n": 12}, {"$set": {"l.$": 1}}, None, "the filter says nothing about an element"),
+    "no match": ({"n": 12}, {"$set": {"l.$": 1}}, None, "the filter did not match a list element"),
     "no list": (
         {},
         {"$set": {"o.$[]": 1}},
         None,
-        r"\$\[\] wants a list in front of it, and there is dict",
+        r"\$\[\] requires a list, got dict",
     ),
-    "nothing": ({}, {"$set": {"new.$[]": 1}}, None, "there is nothing"),
-    "unknown name": ({}, {"$set": {"l.$[x]": 1}}, None, "no filter of this name"),
-    "unused": ({}, {"$set": {"l": 1}}, [{"x": 1}], r"no path of the update uses \$\[x\]"),
+    "nothing": ({}, {"$set": {"new.$[]": 1}}, None, "requires a list, got a missing value"),
+    "unknown name": ({}, {"$set": {"l.$[x]": 1}}, None, r"no filter for \$\[x\]"),
+    "unused": (
+        {},
+        {"$set": {"l": 1}},
+        [{"x": 1}],
+        r"filter for \$\[x\], which the update does not use",
+    ),
     "two in one": (
         {},
         {"$set": {"l.$[x]": 1}},
         [{"x": 1, "y": 1}],
-        r"\[0\]: wants a filter whose paths all begin",
+        r"\[0\]: expected a filter whose paths all start with the same identifier",
     ),
-    "twice": ({}, {"$set": {"l.$[x]": 1}}, [{"x": 1}, {"x": 2}], "has a filter already"),
-    "capital": ({}, {"$set": {"l.$[X]": 1}}, [{"X": 1}], "cannot stand here"),
-    "conflict": ({}, {"$set": {"l.$[]": 1, "l.$[x]": 2}}, [{"x": 5}], "changed twice"),
-    "rename": ({}, {"$rename": {"rows.$[].v": "w"}}, None, "not for"),
+    "twice": (
+        {},
+        {"$set": {"l.$[x]": 1}},
+        [{"x": 1}, {"x": 2}],
+        "duplicate filter for the identifier 'x'",
+    ),
+    "capital": (
+        {},
+        {"$set": {"l.$[X]": 1}},
+        [{"X": 1}],
+        r"invalid path component '\$\[X\]'.* lowercase letter",
+    ),
+    "conflict": ({}, {"$set": {"l.$[]": 1, "l.$[x]": 2}}, [{"x": 5}], "also changes this path"),
+    "rename": (
+        {},
+        {"$rename": {"rows.$[].v": "w"}},
+        None,
+        r"invalid path component '\$\[\]'.*\$rename",
+    ),
     "stage": (
         {},
         [{"$group": {"_id": 1}}],
         None,
-        r"update: stage 0: \$group: unknown stage; known: .*\$set",
+        r"update: stage 0: \$group is not allowed in an update: expected one of .*\$set",
     ),
     "id": ({}, [{"$set": {"_id": "y"}}], None, "a document's id cannot be changed"),
-    "filters of fields": ({}, {"n": 1}, [{"x": 1}], "wants an update with operators"),
-    "bits": ({}, {"$bit": {"l": {"and": 1}}}, None, "not a number but list"),
-    "bits of what": ({}, {"$bit": {"n": {"not": 1}}}, None, "known: and or xor"),
+    "filters of fields": (
+        {},
+        {"n": 1},
+        [{"x": 1}],
+        "array_filters requires an update with operators",
+    ),
+    "bits": ({}, {"$bit": {"l": {"and": 1}}}, None, "must be a number, got list"),
+    "bits of what": ({}, {"$bit": {"n": {"not": 1}}}, None, "'not': expected one of and, or, xor"),
 }
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_refused(name, users):
+def test_invalid_update_is_rejected(name, users):
     filter, update, array_filters, text = REFUSED[name]
     users.put("x", START)
     with pytest.raises(QueryError, match=text):
@@ -152,7 +177,7 @@ def test_upserts(users):
     assert users.update_where({"name": "cid"}, {"n": 1}) == 0
 
 
-def test_a_claim_with_a_time_to_live(users):
+def test_find_one_and_update_sets_a_ttl(users):
     users.put("a", {"state": "waiting"})
     assert (
         users.find_one_and_update({"state": "waiting"}, {"state": "held"}, ttl=500).expires
@@ -214,20 +239,20 @@ def test_projections(name, users):
         assert {key: value for key, value in staged.items() if key != "_id"} == wanted
 
 
-def test_wrong_projections(users):
+def test_invalid_projection_is_rejected(users):
     users.put("x", START)
     for fields, text in (
-        (["a", "-b"], "either fields to keep or"),
-        ({"n": 1, "l": 0}, "either kept"),
-        ({"l.$": 1}, "wants a filter in front"),
-        (["l.$"], "wants a filter in front"),
-        ("a", "wants a list of fields or a projection"),
+        (["a", "-b"], "cannot mix included paths and excluded"),
+        ({"n": 1, "l": 0}, "cannot mix included and excluded fields"),
+        ({"l.$": 1}, "requires a filter on that list"),
+        (["l.$"], "requires a filter on that list"),
+        ("a", "must be a list of paths or a projection dict, got str"),
     ):
         with pytest.raises(QueryError, match=text):
             users.find({}, fields=fields)
 
 
-def test_a_batch_of_what_is_found(users, db):
+def test_batch_operations_with_filters(users, db):
     users.put_many((f"{n}", {"n": n}) for n in range(4))
     operation = BatchOperation
     assert db.batch(
@@ -247,10 +272,10 @@ def test_a_batch_of_what_is_found(users, db):
     )
     assert users.find_one({"k": 5})["v"] == 1 and users["new"]["v"] == 2
     for wrong, text in (
-        (operation("insert", "users", filter={}, fields={}), "takes an id, and no filter"),
-        (operation("delete", "users", id="a", filter={}), "either an id or a filter"),
-        (operation("delete", "users", id="a", limit=1), "stand beside a filter"),
-        (operation("delete", "users", filter={}, upsert=True), "takes no upsert"),
+        (operation("insert", "users", filter={}, fields={}), "insert does not accept a filter"),
+        (operation("delete", "users", id="a", filter={}), "an id or a filter, not both"),
+        (operation("delete", "users", id="a", limit=1), "limit and upsert require a filter"),
+        (operation("delete", "users", filter={}, upsert=True), "delete does not accept upsert"),
     ):
         with pytest.raises(QueryError, match=f"operation 0: .*{text}"):
             db.batch([wrong])

@@ -1,4 +1,5 @@
-"""Pipelines give what the naive evaluator gives; $group the same in the core and in the stages."""
+"""Pipelines agree with the naive evaluator; $group gives the same result in the core and
+in Python."""
 
 from __future__ import annotations
 
@@ -155,7 +156,7 @@ def fill(collection, contents):
 
 
 def close(a, b):
-    """The same, but for the last bits of sums and the order of what has no order."""
+    """Return whether the values are equal, ignoring rounding of sums and the order of fields."""
     if isinstance(a, float) and isinstance(b, float):
         return a == b or (a != a and b != b) or math.isclose(a, b, rel_tol=1e-12, abs_tol=1e-12)
     if isinstance(a, dict):
@@ -170,7 +171,7 @@ def by_id(results):
 
 
 def canonical(value):
-    """The same for all values that are equal: which of them names a group is open."""
+    """Normalize equal values, because any of them may become the key of their group."""
     if isinstance(value, dict):
         return {name: canonical(item) for name, item in sorted(value.items())}
     if isinstance(value, list):
@@ -192,7 +193,7 @@ def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, gr
     assert close(staged, expected)
 
 
-def test_the_core_takes_the_usual_groups():
+def test_simple_group_is_pushed_down_to_the_core():
     context = Context(Compiler(""), database=object())
     [group] = compile_stages(context, [{"$group": {"_id": "$a.b", "n": {"$count": {}}}}])
     assert group_pushdown.core_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
@@ -201,8 +202,8 @@ def test_the_core_takes_the_usual_groups():
 @pytest.mark.slow
 @settings(max_examples=250, deadline=None)
 @given(documents, documents, st.lists(plain_stages, max_size=4))
-def test_pipelines(db, contents, others, pipeline):
-    first = {"$sort": {"_id": 1}}  # else the order is open
+def test_pipelines_agree_with_the_naive_evaluator(db, contents, others, pipeline):
+    first = {"$sort": {"_id": 1}}  # otherwise the order is unspecified
     stored = fill(db["c"], contents)
     joined = fill(db["other"], others)
     pipeline = [first, *pipeline]

@@ -1,5 +1,5 @@
-"""A tree beside a set of bytes, in four worlds of keys: short ones, long ones, few distinct values
-with a hash behind, long shared prefixes."""
+"""A B-tree checked against a set of bytes, with four key distributions: short keys, long keys, few
+distinct values followed by a hash, and long shared prefixes."""
 
 import random
 from bisect import bisect_left
@@ -110,21 +110,21 @@ class BTreeModel(RuleBasedStateMachine):
 
 
 class LongKeys(BTreeModel):
-    """Three fit a node, so that inner nodes are as low as they can be."""
+    """Three keys fit in a node, which gives inner nodes their minimum fanout."""
 
     def draw_key(self, rng):
         return rng.randbytes(rng.choice([0, 1, 700, KEY_MAX - 1, KEY_MAX]))
 
 
 class FewValues(BTreeModel):
-    """As an index over few distinct values."""
+    """Keys like those of an index on a field with few distinct values."""
 
     def draw_key(self, rng):
         return rng.choice([b"blue", b"green", b"red"]) + b"\0\1" + rng.randbytes(8)
 
 
 class SharedPrefixes(BTreeModel):
-    """Truncated prefixes of very different sizes, and strays that have none of them."""
+    """Truncated prefixes of very different sizes, and keys that share none of them."""
 
     def draw_key(self, rng):
         depth = rng.choice([0, 0, 1, 3, 400, 1000])

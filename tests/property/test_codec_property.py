@@ -1,4 +1,4 @@
-"""Laws of the codec on arbitrary documents and arbitrary bytes."""
+"""Properties of the codec on arbitrary documents and arbitrary bytes."""
 
 import math
 from datetime import datetime
@@ -29,7 +29,7 @@ edits = st.lists(
 
 
 def equal(a, b):
-    """Equality as filters mean it, in Python."""
+    """The equality that filters use, implemented in Python."""
     if isinstance(a, bool) or isinstance(b, bool):
         return a is b
     if isinstance(a, float) and isinstance(b, float) and math.isnan(a):
@@ -45,12 +45,12 @@ def equal(a, b):
     return a == b
 
 
-def turned(value):
+def reordered(value):
     """The same value with its fields in another order and its numbers of the other type."""
     if isinstance(value, dict):
-        return {name: turned(value[name]) for name in reversed(value)}
+        return {name: reordered(value[name]) for name in reversed(value)}
     if isinstance(value, list):
-        return [turned(item) for item in value]
+        return [reordered(item) for item in value]
     if isinstance(value, int) and not isinstance(value, bool) and int(float(value)) == value:
         return float(value)
     if isinstance(value, datetime):
@@ -73,7 +73,7 @@ def test_round_trip(document):
 
 @settings(max_examples=60)
 @given(documents, little_documents | documents)
-def test_merge_is_the_update_of_a_dict(base, changes):
+def test_merge_agrees_with_dict_update(base, changes):
     codec = Codec()
     merged = codec.merge(codec.encode(base), codec.encode(changes))
     codec.validate(merged)
@@ -87,16 +87,16 @@ def test_equality_and_matching(a, b):
     x, y = codec.encode(a), codec.encode(b)
     assert codec.equal(x, y) == codec.equal(y, x) == equal(a, b)
     assert codec.matches(x, y) == all(equal(a.get(name), value) for name, value in b.items())
-    assert codec.equal(x, codec.encode(turned(a)))
+    assert codec.equal(x, codec.encode(reordered(a)))
 
 
 @settings(max_examples=40)
 @given(documents)
-def test_a_document_equals_itself_turned(document):
+def test_equality_ignores_field_order_number_type_and_time_zone(document):
     codec = Codec()
     body = codec.encode(document)
-    assert codec.equal(body, codec.encode(turned(document)))
-    assert codec.matches(body, codec.encode(turned(document)))
+    assert codec.equal(body, codec.encode(reordered(document)))
+    assert codec.matches(body, codec.encode(reordered(document)))
 
 
 def edited(body, changes):
@@ -113,7 +113,7 @@ def edited(body, changes):
 
 
 def survives(codec, body, other):
-    """Whatever the bytes, every reader ends with an answer or its own error."""
+    """For any bytes, every reader returns a result or raises its own error."""
     for call in (
         lambda: codec.decode(body),
         lambda: codec.field_names(body),
@@ -137,7 +137,7 @@ def survives(codec, body, other):
 
 @settings(max_examples=120)
 @given(little_documents | documents, st.lists(edits, min_size=4, max_size=12))
-def test_damaged_bytes_are_refused_or_readable(document, attempts):
+def test_corrupt_bytes_are_rejected_or_readable(document, attempts):
     codec = Codec()
     body = codec.encode(document)
     for changes in attempts:

@@ -1,5 +1,5 @@
-"""What is read from cached columns is what the documents say: the first time, when they are cached, from then on,
-and after writes, deletes, expiry and growth."""
+"""Columns agree with the documents before, while and after they are cached, and after writes,
+deletes, expiry and growth."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class Model:
                 self.check_groups(key, spec or {}, wanted)
 
     def check_groups(self, key, spec, wanted) -> None:
-        """The naive evaluator gathers the bodies; how many documents have each is a weight."""
+        """The naive evaluator groups the bodies, each weighted by its number of documents."""
         fields = {"n": {"$count": {}}, "sum": {"$sum": "$n"}, "least": {"$min": "$n"}}
         found = self.collection.aggregate([{"$match": spec}, {"$group": {"_id": key, **fields}}])
         groups = naive.run(
@@ -104,13 +104,13 @@ class Model:
 
 
 def shown(row) -> str:
-    """Tells apart what `==` does not. A column gives times in UTC."""
+    """Distinguish values that `==` does not. A column returns datetimes in UTC."""
     return repr([v.astimezone(timezone.utc) if hasattr(v, "astimezone") else v for v in row])
 
 
 @settings(max_examples=15)
 @given(st.integers(0, 2**32))
-def test_cached_columns_are_what_the_documents_say(seed):
+def test_cached_columns_agree_with_the_documents(seed):
     with velocity.open() as db:
         model = Model(db.create_collection("c"), seed)
         for _ in ("from the documents", "caching", "cached"):
@@ -119,4 +119,4 @@ def test_cached_columns_are_what_the_documents_say(seed):
         for _ in range(4):
             model.change()
             model.check()
-    # A debug build has compared rows and documents once more while it closed.
+    # A debug build compares rows and documents again when the database closes.

@@ -13,14 +13,14 @@ from support.strategies import documents, names
 
 
 def as_column(value):
-    """A column gives times in UTC."""
+    """A column returns datetimes in UTC."""
     return value.astimezone(timezone.utc) if isinstance(value, datetime) else value
 
 
 def check(collection, model, wanted):
     columns = collection._columns(None)
     found = {name for document in model.values() for name in document}
-    # A column for each top-level name; ids first; a field named as the ids have it, too.
+    # The id column comes first, then one column per top-level name, even a field named "_id".
     assert sorted(data.name for data in columns[1:]) == sorted(found)
     assert columns[0].name == "_id"
     check_rows(columns[0], columns[1:], model)
@@ -41,7 +41,7 @@ def check_rows(ids, columns, model):
 
 
 @given(st.lists(documents, max_size=12), st.lists(names, max_size=3, unique=True), st.booleans())
-def test_columns_are_what_the_documents_say(tmp_path_factory, bodies, wanted, bounded):
+def test_columns_agree_with_the_documents(tmp_path_factory, bodies, wanted, bounded):
     folder = tmp_path_factory.mktemp("columns") if bounded else None
     mode = "persistent" if bounded else "memory-only"
     with velocity.open(folder, storage_mode=mode) as db:
@@ -55,11 +55,11 @@ def test_columns_are_what_the_documents_say(tmp_path_factory, bodies, wanted, bo
     st.lists(st.tuples(st.integers(0, 9), st.text("ab", max_size=3)), max_size=60),
     st.integers(0, 9),
 )
-def test_rows_of_a_filter_are_those_that_match(pairs, bound):
+def test_filtered_columns_contain_the_matching_rows(pairs, bound):
     with velocity.open() as db:
         collection = db.create_collection("c")
         collection.put_many((f"d{n}", {"n": a, "s": s}) for n, (a, s) in enumerate(pairs))
-        # The second condition is one on which Python decides.
+        # The second condition is evaluated in Python.
         filter = {"n": {"$lt": bound}, "s": {"$regex": "^(a|b)b*$"}}
         ids, s = collection._columns([None, "s"], filter)
         wanted = {

@@ -37,7 +37,7 @@ small = st.fixed_dictionaries(
 partial = st.dictionaries(
     st.sampled_from(["state", "n", "new"]), st.sampled_from(["waiting", 1, None]), max_size=2
 )
-# Half of the compare-and-swaps name what is there, so that both outcomes are common.
+# Half of the compare-and-swaps expect the current state, so that both outcomes are common.
 pairs = st.lists(st.tuples(ids, small), max_size=6)
 ops = st.lists(
     st.one_of(
@@ -66,7 +66,7 @@ class Machine(RuleBasedStateMachine):
         if hasattr(self, "store"):
             self.store.verified = (
                 sys.exc_info()[0] is None
-            )  # else the step's own failure is the finding
+            )  # otherwise report the step's own failure
             self.store.finish()
 
     def both(self, name):
@@ -76,7 +76,7 @@ class Machine(RuleBasedStateMachine):
         return self.db[name], self.models[name]
 
     def alike(self, name, verb, id, *arguments):
-        """The verb does the same to both: result, refusal and what is there after."""
+        """The method has the same result, error and effect on the database and on the model."""
         collection, model = self.both(name)
         try:
             wanted = getattr(model, verb)(id, *arguments)
@@ -113,7 +113,7 @@ class Machine(RuleBasedStateMachine):
     def update(self, name, id, fields):
         self.alike(name, "update", id, fields)
 
-    # Deletes twice: what a delete leaves behind (slots, tombstones, garbage) is where stores go wrong.
+    # Two delete rules, because the leftovers of a delete (slots, tombstones, garbage) often cause bugs.
     @rule(name=which, id=ids)
     def delete(self, name, id):
         self.alike(name, "delete", id)
@@ -284,7 +284,7 @@ class Machine(RuleBasedStateMachine):
         self.db = self.store.reopen()
         self.check_everything()
 
-    # Twice, and with a flush before or not: recovery meets hints, sealed segments and the active one.
+    # A second reopen rule, with or without a flush: recovery sees sealed segments and the active one.
     @precondition(lambda self: self.mode != "memory-only")
     @rule(flush=st.booleans())
     def reopen_after_compaction(self, flush):

@@ -1,6 +1,8 @@
-"""Random documents through every format of export and import: equal, or refused with the cause.
+"""Random documents through every export and import format: they round-trip, or the error gives the
+cause.
 
-What a format does not have comes back as docs/reference/cli.md says: `as_read` is that, written down.
+A type that a format lacks is converted as docs/reference/cli.md describes; `as_read` implements
+that.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ TEXTS = [
 ZONES = [timezone.utc, timezone(timedelta(hours=5, minutes=30))]
 NAMES = ["a", "b", "c", "name", "x.y", "Total", "é", "n 1"]
 INNER = ["a", "b", "$x", "$date", "$time", "$object", "a.b", "", "é"]
-KINDS = {  # each with a value that shows what its column is
+KINDS = {  # each with a sample value that determines the column's type
     "bool": (True, lambda rng: rng.random() < 0.5),
     "int": (
         7,
@@ -91,7 +93,7 @@ def table(rng):
 
 
 def as_read(format, value):
-    """A value as it comes back from a format, in a form that compares."""
+    """Return a value as it is read back from a format, in a comparable form."""
     if isinstance(value, dict):
         return {name: as_read(format, item) for name, item in value.items()}
     if isinstance(value, list):
@@ -128,25 +130,25 @@ def there(directory):
 
 
 def copied(documents, directory, capsys, format, *options):
-    """What comes back, or None where it is refused with the cause."""
+    """Export and import the documents. Return None if a command fails with a one-line error."""
     with velocity.open(directory / "from") as db:
         db.create_collection("c").put_many(documents.items())
     file = directory / f"c.{format}"
-    code, said = run(
+    code, stderr = run(
         capsys, "export", "c", "-d", directory / "from", "-o", file, "--format", format, *options
     )
     if code == 0:
         into = ["-c", "c", *options] if options else []
-        code, said = run(capsys, "import", file, "-d", directory / "to", *into)
+        code, stderr = run(capsys, "import", file, "-d", directory / "to", *into)
     if code:
-        assert code == 2 and said.startswith("velocity ") and said.count("\n") == 1, said
+        assert code == 2 and stderr.startswith("velocity ") and stderr.count("\n") == 1, stderr
         return None
     return there(directory / "to")
 
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("format", ["json", "msgpack"])
-def test_exported_lines_hold_everything(format, seed, tmp_path, capsys):
+def test_native_export_round_trips(format, seed, tmp_path, capsys):
     documents = trees(random.Random(seed))
     found = copied(documents, tmp_path, capsys, format)
     assert as_read(format, found) == as_read(format, documents)
@@ -154,7 +156,7 @@ def test_exported_lines_hold_everything(format, seed, tmp_path, capsys):
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("format", NESTED)
-def test_documents_alone(format, seed, tmp_path, capsys):
+def test_nested_formats_round_trip_with_an_id_field(format, seed, tmp_path, capsys):
     documents = trees(random.Random(seed))
     found = copied(documents, tmp_path, capsys, format, "--id-field", "key")
     assert as_read(format, found) == {
@@ -164,7 +166,7 @@ def test_documents_alone(format, seed, tmp_path, capsys):
 
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("format", TABLES)
-def test_tables(format, seed, tmp_path, capsys):
+def test_tabular_formats_round_trip(format, seed, tmp_path, capsys):
     documents = table(random.Random(seed))
     found = copied(documents, tmp_path, capsys, format, "--id-field", "key")
     if found is None:

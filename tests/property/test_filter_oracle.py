@@ -1,5 +1,5 @@
-"""Compiled filters give the answers of a plain evaluator in Python, on documents and filters of
-all kinds; the order of encoded values is that of their order keys."""
+"""Compiled filters agree with a plain Python evaluator on all kinds of documents and filters, and
+encoded values sort like their order keys."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SEEDS = st.integers(0, 2**32)
 
 @settings(max_examples=1500, deadline=None)
 @given(SEEDS)
-def test_compiled_filters_answer_as_the_oracle(seed):
+def test_compiled_filters_agree_with_the_oracle(seed):
     cases = Cases(seed)
     documents = [cases.document() for _ in range(12)]
     for _ in range(10):
@@ -29,13 +29,13 @@ def test_compiled_filters_answer_as_the_oracle(seed):
 
 @settings(max_examples=100, deadline=None)
 @given(SEEDS, st.integers(0, 3), st.integers(0, 3))
-def test_scans_find_what_the_oracle_does(seed, skip, limit):
+def test_scans_agree_with_the_oracle(seed, skip, limit):
     cases = Cases(seed)
     documents = {f"d{n}": cases.document() for n in range(30)}
     specs = [cases.filter() for _ in range(5)]
     with velocity.open() as db:
         c = db.create_collection("c")
-        # Compiled before there are names: they become known on the way.
+        # Compiled before the collection has any field names; the names are added later.
         early = [c._filter(spec) for spec in specs]
         c.put_many(documents.items())
         for spec, compiled in zip(specs, early):
@@ -49,7 +49,7 @@ def test_scans_find_what_the_oracle_does(seed, skip, limit):
 
 @settings(max_examples=400, deadline=None)
 @given(SEEDS)
-def test_values_order_as_their_keys_and_as_the_oracle(seed):
+def test_value_order_agrees_with_order_keys_and_the_oracle(seed):
     cases = Cases(seed)
     for a in cases.values:
         for b in (cases.value(0), cases.any_value()):

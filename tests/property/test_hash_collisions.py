@@ -18,7 +18,7 @@ ALL = (1 << 64) - 1
 ASKED = (None, 0, 1, "a")
 
 
-class Twins(IndexMachine):
+class CollidingIds(IndexMachine):
     @initialize()
     def begin(self):
         super().begin()
@@ -34,7 +34,7 @@ class Twins(IndexMachine):
         self.hashes = {id: hash for (id,), hash in find_index(known, "id_1").scan()}
 
     def entries(self, documents, fields):
-        """With repetitions: an entry is shared by the documents of one hash that have its key."""
+        """Includes duplicates: documents with the same hash and key share one entry."""
         return [(key, self.hashes[id]) for id, d in documents.items() for key in keys_of(d, fields)]
 
     def blind(self, fields, unique, where):
@@ -62,7 +62,7 @@ class Twins(IndexMachine):
     def check_query(self, filter, sort):
         wanted = {id: d for id, d in self.documents.items() if matches(d, filter)}
         for limit in (None, 20):
-            for _ in range(2):  # the second time by the plan that was kept
+            for _ in range(2):  # the second query uses the cached plan
                 found = self.collection.find(filter, sort=sort, limit=limit)
                 assert sorted(each.id for each in found) == sorted(wanted), (filter, sort, limit)
                 assert all(each.fields == wanted[each.id] for each in found)
@@ -70,13 +70,13 @@ class Twins(IndexMachine):
 
 @pytest.fixture(params=[0, 1 << 63], ids=["one hash", "two hashes"])
 def few_hashes(request):
-    """Engines know only these bits of hashes."""
+    """Restrict id hashes to these bits."""
     hash_mask_set(request.param)
     yield
     hash_mask_set(ALL)
 
 
-def test_ids_of_one_hash_that_differ_in_one_byte(few_hashes):
+def test_colliding_ids_that_differ_in_one_byte(few_hashes):
     ids = ["a" * size for size in range(1, 20)]
     ids += [id[:at] + "b" + id[at + 1 :] for id in ids for at in range(len(id))]
     with VelocityDB() as db:
@@ -86,8 +86,8 @@ def test_ids_of_one_hash_that_differ_in_one_byte(few_hashes):
         assert [users[id]["n"] for id in ids] == list(range(len(ids)))
 
 
-def test_a_value_is_free_when_its_holder_has_expired_and_a_twin_lives(few_hashes):
-    """Seen once: the twin was taken for the holder of what it never had."""
+def test_expiry_frees_a_unique_key_despite_a_colliding_document(few_hashes):
+    """A colliding document was mistaken for the owner of a key that it never had."""
     with VelocityDB() as db:
         users = db.create_collection("users")
         users.create_index("v", unique=True)
@@ -101,8 +101,9 @@ def test_a_value_is_free_when_its_holder_has_expired_and_a_twin_lives(few_hashes
             users.put(new, {"v": new})
 
 
-def test_a_shared_entry_stays_with_a_document_that_comes_to_have_a_list(few_hashes):
-    """Its key stays the same, and so nothing seemed to hold the entry when its twin went."""
+def test_shared_index_entry_survives_a_change_to_an_array(few_hashes):
+    """Its key does not change, so the entry looked unused when the colliding document was
+    deleted."""
     with VelocityDB() as db:
         users = db.create_collection("users")
         users.create_index("v", name="v")
@@ -114,7 +115,7 @@ def test_a_shared_entry_stays_with_a_document_that_comes_to_have_a_list(few_hash
         assert [each.id for each in users.find({"v": 1})] == ["a"]
 
 
-def test_documents_of_one_hash_that_expire_at_once_all_go(few_hashes):
+def test_colliding_documents_that_expire_together_are_all_removed(few_hashes):
     with VelocityDB() as db:
         users = db.create_collection("users")
         users.put_many(((id, {}) for id in IDS), ttl=1e-6)
@@ -125,12 +126,14 @@ def test_documents_of_one_hash_that_expire_at_once_all_go(few_hashes):
 @pytest.mark.parametrize(
     ("mode", "sync"), [("memory-only", False), ("memory-first", True), ("persistent", False)]
 )
-def test_documents_of_one_hash(few_hashes, mode, sync, tmp_path, monkeypatch):
+def test_indexes_agree_with_the_model_under_collisions(
+    few_hashes, mode, sync, tmp_path, monkeypatch
+):
     monkeypatch.setattr(
         "velocity.py.embedded.planner.plan.COST_FETCH", 0
-    )  # an index before a scan of eight
+    )  # prefer an index to a scan of eight documents
 
-    class Chosen(Twins):
+    class Chosen(CollidingIds):
         pass
 
     Chosen.mode, Chosen.sync, Chosen.root = mode, sync, tmp_path

@@ -1,4 +1,4 @@
-"""Indexes against plain documents: which ids under which keys, after every kind of step."""
+"""Indexes checked against plain documents: the ids under each key, after every kind of step."""
 
 from __future__ import annotations
 

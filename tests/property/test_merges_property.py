@@ -1,4 +1,4 @@
-"""Ranges that are merged give what sorting all that matches gives: whatever the values, the lists and the directions."""
+"""Merging index ranges agrees with sorting all matches, for any values, arrays and directions."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ SORTS = [
 class Cases:
     def __init__(self, seed):
         self.random = random.Random(seed)
-        # Where documents may have lists: at one field of the index each.
+        # The index fields that may hold an array; each document has at most one.
         self.lists = self.random.choice(["", "", "a", "b", "ab", "s", "t", "abst"])
 
     def fields(self, n):
@@ -87,7 +87,7 @@ class Cases:
         check(collection, documents, self.query(), self.random.choice(SORTS), limit, offset)
 
     def claim(self, collection, documents):
-        """Claim some in order; each is the first that is left."""
+        """Claim documents in order; each must be the first remaining match."""
         spec, sort = self.query(), self.random.choice(SORTS)
         for turn in range(4):
             left = answers(documents, spec)
@@ -115,7 +115,7 @@ def create(collection, index):
 @pytest.mark.parametrize("index", INDEXES, ids=str)
 @settings(max_examples=40, deadline=None)
 @given(SEEDS)
-def test_beside_writes_and_claims(index, seed):
+def test_merged_ranges_are_correct_between_writes_and_claims(index, seed):
     cases = Cases(seed)
     documents = cases.documents(120)
     with velocity.open() as db:
@@ -135,7 +135,9 @@ def test_beside_writes_and_claims(index, seed):
 @pytest.mark.parametrize("storage_mode", ["memory-first", "persistent"])
 @settings(max_examples=6, deadline=None)
 @given(SEEDS)
-def test_large_and_reopened(storage_mode, tmp_path_factory, seed):
+def test_merged_ranges_are_correct_in_a_large_reopened_collection(
+    storage_mode, tmp_path_factory, seed
+):
     cases = Cases(seed)
     documents = cases.documents(3000)
     path = tmp_path_factory.mktemp("db")

@@ -1,4 +1,4 @@
-"""Messages between processes: what goes in comes out, and damaged ones are refused without harm."""
+"""Messages between processes round-trip, and corrupt ones are rejected safely."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ VALUES = st.recursive(
 
 
 @given(VALUES)
-def test_values_come_out_as_they_went_in(value):
+def test_values_round_trip(value):
     assert decoded(encoded({"value": value})) == {"value": value}
 
 
-def test_values_of_the_database():
+def test_database_types_round_trip():
     document = velocity.Document("a", {"n": [1]})
     event = velocity.ChangeEvent("insert", "a", document, 1, 5)
     schema = velocity.Schema("s").add_field("n", "int", default=3)
@@ -46,7 +46,7 @@ def test_values_of_the_database():
         assert decoded(encoded({"value": value}))["value"] == value
 
 
-def test_what_only_the_program_knows_keeps_its_name():
+def test_unknown_class_keeps_its_name():
     class Colour:
         pass
 
@@ -66,7 +66,7 @@ WHOLE = encoded(
         st.tuples(st.integers(0, len(WHOLE) - 1), st.integers(0, 255)), min_size=1, max_size=4
     )
 )
-def test_damage_is_refused_or_gives_other_values(damage):
+def test_corrupt_message_is_rejected_or_decodes_safely(damage):
     if not isinstance(damage, bytes):
         data = bytearray(WHOLE)
         for at, byte in damage:
@@ -79,13 +79,13 @@ def test_damage_is_refused_or_gives_other_values(damage):
 
 
 @pytest.mark.parametrize("size", [2, 63, 64, 256])
-def test_a_string_that_only_says_it_is_ascii_is_refused(size):
+def test_string_wrongly_tagged_as_ascii_is_rejected(size):
     message = encoded({"value": "x" * size})
-    with pytest.raises(ValueError, match="not ASCII"):
+    with pytest.raises(ValueError, match="invalid ASCII string"):
         decoded(message[:-1] + b"\xfc")
 
 
 @pytest.mark.parametrize("size", range(0, len(WHOLE), 3))
-def test_what_is_cut_off_is_refused(size):
+def test_truncated_message_is_rejected(size):
     with pytest.raises(ValueError, match="malformed"):
         decoded(WHOLE[:size])

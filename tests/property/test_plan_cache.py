@@ -18,7 +18,7 @@ INDEXES = [("a", None), ("b", None), ("o.x", None), ("a b", None), ("-c", None),
 
 
 def condition(chance, depth=0):
-    """One filter of a shape that programs use; the same random numbers give the same shape."""
+    """Return a filter of a typical shape; the same random numbers give the same shape."""
     kinds = ["equal", "range", "ne", "in", "nin", "exists", "object", "not", "all"]
     if depth < 2:
         kinds += ["or", "and", "nor", "or"]
@@ -48,7 +48,7 @@ def filter_of(chance, depth=0):
 
 
 def with_other_values(filter, chance):
-    """The same shape."""
+    """Return a filter of the same shape with other values."""
     if isinstance(filter, dict):
         return {
             name: chance.random() < 0.5 if name == "$exists" else with_other_values(each, chance)
@@ -63,7 +63,7 @@ def with_other_values(filter, chance):
 @pytest.mark.parametrize("count", [60, 2500])
 @settings(max_examples=25)
 @given(seed=st.integers(0, 2**32))
-def test_kept_plans_answer_as_the_filter_says(count, seed):
+def test_cached_plans_agree_with_the_oracle(count, seed):
     chance = Random(seed)
     with velocity.open() as db:
         c = db.create_collection("c")
@@ -94,7 +94,7 @@ def test_kept_plans_answer_as_the_filter_says(count, seed):
                 filter = with_other_values(filter, chance)
 
 
-def test_an_object_is_not_taken_for_two_fields():
+def test_nested_object_and_two_fields_have_different_shapes():
     """{"a": 5, "x": 1} and {"a": {"x": 1}} have the same names and values in the same order."""
     with velocity.open() as db:
         c = db.create_collection("c")

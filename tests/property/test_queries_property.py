@@ -1,5 +1,5 @@
-"""Queries answer as plain Python does: without an index and with each of every kind, in memory and
-from disk, before and after reopening, and from the plans that are kept for their shapes."""
+"""Queries agree with plain Python: without an index and with each kind of index, in memory and from
+disk, before and after a reopen, and with cached plans."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def create(collection, index):
 @pytest.mark.parametrize("index", [None, *INDEXES], ids=str)
 @settings(max_examples=60, deadline=None)
 @given(SEEDS)
-def test_with_each_index(index, seed):
+def test_queries_agree_with_the_oracle_for_each_index(index, seed):
     cases = QueryCases(seed)
     documents = cases.documents(40)
     with velocity.open() as db:
@@ -47,7 +47,7 @@ def test_with_each_index(index, seed):
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(SEEDS)
-def test_with_several_indexes_that_come_and_go_beside_writes(seed):
+def test_queries_are_correct_as_indexes_and_documents_change(seed):
     cases = QueryCases(seed)
     documents = cases.documents(30)
     with velocity.open() as db:
@@ -75,7 +75,9 @@ def test_with_several_indexes_that_come_and_go_beside_writes(seed):
 @pytest.mark.parametrize("storage_mode", ["memory-first", "persistent"])
 @settings(max_examples=4, deadline=None)
 @given(SEEDS)
-def test_from_disk_and_after_reopening(storage_mode, index, tmp_path_factory, seed):
+def test_queries_are_correct_from_disk_and_after_a_reopen(
+    storage_mode, index, tmp_path_factory, seed
+):
     cases = QueryCases(seed)
     documents = {id: {**fields, "pad": "p" * 3000} for id, fields in cases.documents(900).items()}
     settings = {"storage_mode": storage_mode, "cache_size": 1}
@@ -93,7 +95,7 @@ def test_from_disk_and_after_reopening(storage_mode, index, tmp_path_factory, se
 @pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(SEEDS)
-def test_plans_kept_for_a_shape_hold_for_all_its_values(seed):
+def test_cached_plans_are_correct_for_all_values_of_a_shape(seed):
     cases = QueryCases(seed)
     documents = cases.documents(60)
     with velocity.open() as db:

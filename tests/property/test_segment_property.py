@@ -1,6 +1,7 @@
-"""The formats on arbitrary input: what is written comes back, and hostile bytes are only refused.
+"""The file formats on arbitrary input: written data round-trips, and hostile bytes are rejected
+safely.
 
-The sanitizer builds run this file too: a reader that leaves its input shows there.
+The sanitizer builds also run this file, and detect reads outside the input.
 """
 
 import struct
@@ -69,7 +70,7 @@ headers = st.fixed_dictionaries(
         "first": u64,
     }
 )
-# Damage, as (place, new byte): the place is taken modulo the size.
+# Corruption, as (offset, new byte); the offset is taken modulo the size.
 damage = st.lists(st.tuples(st.integers(0, 2**20), st.integers(0, 255)), min_size=1, max_size=6)
 
 
@@ -96,7 +97,7 @@ def test_frames_round_trip(header, frames, spare):
 
 
 @given(headers, frames, damage)
-def test_damaged_segments_give_a_prefix_or_are_refused(header, frames, changes):
+def test_corrupt_segment_yields_a_prefix_or_is_rejected(header, frames, changes):
     data = build_segment(header, frames)
     original = read_segment(data)[1]
     data = damaged(data, changes)
@@ -110,7 +111,7 @@ def test_damaged_segments_give_a_prefix_or_are_refused(header, frames, changes):
 
 @given(st.binary(max_size=400), u64)
 @example(b"\x18\0\0\0" + b"\xff" * 20, 0)
-def test_arbitrary_frames_are_refused(noise, salt):
+def test_arbitrary_frames_are_rejected(noise, salt):
     header = {"id": 1, "kind": 1, "base_seq": 0, "durable_seq": 0, "salt": salt}
     _, frames, _, _ = walk_segment(build_segment(header, []) + noise)
     assert frames == []
@@ -118,8 +119,8 @@ def test_arbitrary_frames_are_refused(noise, salt):
 
 
 @given(st.binary(max_size=120), st.integers(0, 5), st.integers(0, 2**24), u64)
-def test_arbitrary_payloads_under_right_checksums_are_safe(payload, kind, reserved, salt):
-    """What a checksum cannot refuse, because someone computed it, is parsed or refused."""
+def test_arbitrary_payloads_with_valid_checksums_are_safe(payload, kind, reserved, salt):
+    """A crafted payload with a valid checksum is either parsed or rejected."""
     payload += bytes(-len(payload) % 8)
     size = struct.pack("<I", 16 + len(payload))
     rest = struct.pack("<II", 1, (kind | reserved << 8) & 0xFFFFFFFF) + payload
@@ -206,7 +207,7 @@ def manifests(draw):
 
 
 @given(manifests(), damage)
-def test_manifests_round_trip_and_damage_is_refused(manifest, changes):
+def test_manifests_round_trip_and_corruption_is_rejected(manifest, changes):
     data = manifest_encode(manifest)
     assert manifest_decode(data) == manifest
     changed = damaged(data, changes)
@@ -215,11 +216,11 @@ def test_manifests_round_trip_and_damage_is_refused(manifest, changes):
     except CorruptionError as error:
         assert 0 <= error.offset <= len(data)
         return
-    assert changed[:32] + changed[64:] == data[:32] + data[64:]  # between are the slots
+    assert changed[:32] + changed[64:] == data[:32] + data[64:]  # bytes 32 to 64 are the slots
 
 
 @given(manifests(), damage)
-def test_damage_under_a_right_checksum_is_safe(manifest, changes):
+def test_corrupt_manifest_with_a_valid_checksum_is_safe(manifest, changes):
     payload = damaged(manifest_encode(manifest)[64:], changes)
     checksum = xxhash.xxh3_64_intdigest(payload, len(payload))
     data = b"VELMANI1" + struct.pack("<IIQ", 2, len(payload), checksum) + bytes(40) + payload

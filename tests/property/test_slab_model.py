@@ -1,4 +1,5 @@
-"""A slab beside a dict: no block overlaps another, contents are kept, every byte is counted."""
+"""A slab checked against a dict: blocks never overlap, contents are kept, and every byte is
+counted."""
 
 import random
 
@@ -21,7 +22,7 @@ SIZES = st.one_of(
 
 
 def ends_of(seed, size):
-    """What a block of size bytes holds at its two ends, where an overlap shows."""
+    """Return the bytes at the two ends of a block, where an overlap would show."""
     rng = random.Random(seed)
     return rng.randbytes(min(size // 2, 32)), rng.randbytes(min(size // 2, 32))
 

@@ -1,4 +1,5 @@
-"""A table beside a dict, in three worlds of hashes: as a hash makes them, few tags, one tag."""
+"""A hash table checked against a dict, with three hash distributions: uniform, few tags and one
+tag."""
 
 import random
 
@@ -127,7 +128,7 @@ class FewTags(TableModel):
 
 
 class OneTag(TableModel):
-    """All equal: one leaf, as large as it takes. A walk may be disturbed by rebuilding it."""
+    """All tags are equal, so one leaf grows without limit. Rebuilding it may disturb a walk."""
 
     def draw_hash(self, rng):
         return 123 << 34 | rng.getrandbits(12)

@@ -1,4 +1,4 @@
-"""Bugs of compaction: each test says the cause and the harm."""
+"""Regression tests for compaction. Each docstring gives the bug's cause and effect."""
 
 from __future__ import annotations
 
@@ -23,16 +23,17 @@ def segment_size_set():
 
 
 def compact_in_background(db):
-    """A pass as it comes by itself, which is content with less than compact()."""
+    """Trigger a background pass, which is less thorough than compact()."""
     before = db.stats().compactions
     db.create_collection("dropped")
     db.drop_collection("dropped")
     eventually(lambda: db.stats().compactions > before)
 
 
-def test_deletes_that_are_kept_count_for_the_size_of_a_segment(segment_size_set, persistent):
-    """Neighbours were merged as long as their live documents fitted one segment, with any number of
-    deletes that older segments still need. No manifest can list one of more than 1 GiB."""
+def test_retained_tombstones_count_towards_the_segment_size(segment_size_set, persistent):
+    """Adjacent segments were merged if their live documents fitted in one segment, ignoring the
+    tombstones that older segments still need. A manifest cannot list a segment larger than 1 GiB.
+    """
     with persistent.open() as db:
         users = db.create_collection("users")
         users.put("replaced", {"n": 1})  # stays in the log, and with it all later deletes
@@ -41,7 +42,7 @@ def test_deletes_that_are_kept_count_for_the_size_of_a_segment(segment_size_set,
     segment_size_set(SMALL)
     db = persistent.open(flush_interval=3600)
     for n in range(300):
-        id = f"{n}-{random.randbytes(500).hex()}"  # that cannot be packed to little
+        id = f"{n}-{random.randbytes(500).hex()}"  # incompressible
         db["users"].put(id, {"data": bytes(900)})
         db["users"].delete(id)
     count = len(segments(persistent.path))
@@ -52,9 +53,9 @@ def test_deletes_that_are_kept_count_for_the_size_of_a_segment(segment_size_set,
     assert max(sizes) < 1.1 * SMALL
 
 
-def test_segments_that_were_replaced_go_with_the_next_pass(small_segments, durable):
-    """Those of a pass that could not store its manifest took room until the database was opened
-    again, and disk_usage did not count them."""
+def test_obsolete_segments_are_removed_by_the_next_pass(small_segments, durable):
+    """If a pass could not store its manifest, its input segments used space until the next open,
+    and disk_usage did not count them."""
     db = durable.open(flush_interval=3600)
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"data": bytes(4000)}) for n in range(20))
@@ -68,8 +69,8 @@ def test_segments_that_were_replaced_go_with_the_next_pass(small_segments, durab
     assert not replaced & set(segments(durable.path))
 
 
-def test_damage_in_one_segment_does_not_keep_the_garbage_of_others(small_segments, persistent):
-    """Every pass ended at the first damaged record: from then on the files only grew."""
+def test_corrupt_segment_does_not_block_compaction_of_others(small_segments, persistent):
+    """Every pass stopped at the first corrupt record, so the files only grew from then on."""
     with persistent.open() as db:
         users = db.create_collection("users")
         for n in range(3):
@@ -93,9 +94,9 @@ def test_damage_in_one_segment_does_not_keep_the_garbage_of_others(small_segment
     assert db["users"]["old2"]["data"] == bytes(4000)
 
 
-def test_a_rewrite_is_never_larger_than_what_it_replaces(persistent):
-    """A frame of a large batch became many, each with a header: of a segment of nearly 1 GiB the output was larger
-    than a segment may be, and its last documents lay where no location leads."""
+def test_compacted_segment_is_never_larger_than_its_input(persistent):
+    """The frame of a large batch was split into many, each with a header. For a segment of nearly 1
+    GiB the output exceeded the size limit, and its last documents could not be addressed."""
     db = persistent.open(flush_interval=3600)
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(5000))
@@ -108,7 +109,7 @@ def test_a_rewrite_is_never_larger_than_what_it_replaces(persistent):
 
 
 def test_files_of_many_short_sessions_are_merged(persistent):
-    """Each left a file behind that stays open, until there were more than a process may have."""
+    """Each session left a file that stays open, until the process ran out of file descriptors."""
     for n in range(140):
         with persistent.open() as db:
             db.create_collection("users", if_not_exists=True).put(f"u{n}", {"n": n})
@@ -119,8 +120,8 @@ def test_files_of_many_short_sessions_are_merged(persistent):
         }
 
 
-def test_small_segments_between_large_ones_are_left_alone(segment_size_set, persistent):
-    """They counted as reasons to merge but have no neighbour to merge with: passes came without end."""
+def test_isolated_small_segments_do_not_trigger_compaction(segment_size_set, persistent):
+    """They triggered a merge but had no neighbour to merge with, so passes ran endlessly."""
     segment_size_set(SMALL)
     with persistent.open(flush_interval=3600) as db:
         users = db.create_collection("users")

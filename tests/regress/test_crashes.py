@@ -1,4 +1,5 @@
-"""Losses that crash states found, each made on purpose: cause and harm are in the docstrings."""
+"""Data losses found by simulating crashes, each reproduced directly. Each docstring gives the bug's
+cause and effect."""
 
 from __future__ import annotations
 
@@ -17,7 +18,8 @@ from velocity._core import engine
 
 
 def after_power_loss(image):
-    """Every state of the files in which some pending changes of the directory are done and others not, all data kept."""
+    """Yield the files for every subset of the pending directory changes, with all file
+    data intact."""
     for done in itertools.product((False, True), repeat=len(image.pending)):
         names = dict(image.durable)
         for change, is_done in zip(image.pending, done):
@@ -31,9 +33,10 @@ def open_files(files, directory, mode):
     return velocity.open(directory, storage_mode=mode, flush_interval=3600)
 
 
-def test_a_segment_that_recovery_found_is_on_disk_before_it_is_listed(disk, durable_mode, tmp_path):
-    """A kill came before the first sync of a segment, power loss while the manifest that lists it was made
-    durable: the manifest was there, the segment's name was not, and opening was refused."""
+def test_recovered_segment_is_durable_before_the_manifest_lists_it(disk, durable_mode, tmp_path):
+    """The process was killed before the first sync of a segment. Power then failed while recovery
+    synced the manifest that lists it. The manifest survived, the segment's directory entry did not,
+    and open failed."""
     db = velocity.open(disk.directory, storage_mode=durable_mode, flush_interval=3600)
     db.create_collection("users").put("a", {"n": 1})
     killed = disk.image()
@@ -53,10 +56,13 @@ def test_a_segment_that_recovery_found_is_on_disk_before_it_is_listed(disk, dura
 
 
 @pytest.mark.parametrize("drop", [False, True], ids=["create", "drop"])
-def test_a_refused_change_of_the_catalog_does_not_come_back(drop, disk, durable_mode, tmp_path):
-    """The directory's sync failed for the new manifest and again for the old one put back. That was not latched:
-    writes were taken and flushed, then power loss brought the refused manifest into force, and with the
-    collection that it does not list went what was flushed."""
+def test_failed_catalog_change_does_not_reappear_after_power_loss(
+    drop, disk, durable_mode, tmp_path
+):
+    """The directory sync failed for the new manifest and again for the restored old one. The
+    database did not enter the failed state, so it accepted and flushed writes. A power loss then
+    activated the rejected manifest, and the flushed writes were lost with the collection that it
+    does not list."""
     db = velocity.open(disk.directory, storage_mode=durable_mode, flush_interval=3600)
     users = db.create_collection("users")
     users.put("a", {"n": 1})
@@ -75,8 +81,8 @@ def test_a_refused_change_of_the_catalog_does_not_come_back(drop, disk, durable_
             assert set(copy["users"]) == {"a", "b"}
 
 
-def test_a_change_of_the_catalog_that_came_to_nothing_latches_nothing(durable_mode, tmp_path):
-    """As long as the old manifest stands a refused change costs no more than itself."""
+def test_failed_catalog_change_without_effect_leaves_the_database_writable(durable_mode, tmp_path):
+    """While the old manifest is intact, a failed catalog change has no other effect."""
     with velocity.open(tmp_path / "data", storage_mode=durable_mode) as db:
         users = db.create_collection("users")
         for point in ("open", "write"):
@@ -94,8 +100,8 @@ def test_a_change_of_the_catalog_that_came_to_nothing_latches_nothing(durable_mo
         assert set(db["users"]) == {"open", "write"}
 
 
-def test_a_segment_that_could_not_be_made_nor_removed_is_not_in_the_way(durable_mode, tmp_path):
-    """Its name was taken by the next attempt, which found the file there: no write came through any more."""
+def test_leftover_of_a_failed_segment_creation_does_not_block_writes(durable_mode, tmp_path):
+    """The next attempt reused the name and found the file in place, so every later write failed."""
     with velocity.open(tmp_path / "data", storage_mode=durable_mode) as db:
         users = db.create_collection("users")
         with fault("map", errno.ENOMEM), fault("remove", errno.EACCES), pytest.raises(StorageError):
@@ -106,9 +112,10 @@ def test_a_segment_that_could_not_be_made_nor_removed_is_not_in_the_way(durable_
     assert velocity.verify(tmp_path / "data").ok
 
 
-def test_a_dropped_segment_is_listed_no_more_before_it_is_removed(disk, durable_mode, tmp_path):
-    """The first sync of a segment failed after the manifest listed it, and its refused frames were wiped. Opening
-    removed the empty file first and replaced the manifest later: power loss between refused every opening."""
+def test_segment_leaves_the_manifest_before_its_file_is_removed(disk, durable_mode, tmp_path):
+    """The first sync of a segment failed after the manifest listed it, and its rejected frames were
+    erased. Open removed the empty file before it replaced the manifest; after a power loss between
+    the two, every open failed."""
     db = velocity.open(disk.directory, storage_mode=durable_mode, sync_writes=True)
     users = db.create_collection("users")
     failing = [False]
@@ -138,7 +145,8 @@ def test_a_dropped_segment_is_listed_no_more_before_it_is_removed(disk, durable_
 
 @pytest.fixture
 def unsynced(disk, durable_mode, small_segments):
-    """(files of a database with a newest segment that was never synced, its name, all documents)."""
+    """Return the files of a database whose newest segment was never synced, that segment's name,
+    and all documents."""
     db = velocity.open(disk.directory, storage_mode=durable_mode, flush_interval=3600)
     users = db.create_collection("users")
     users.put("a", {"data": bytes(100)})
@@ -150,13 +158,14 @@ def unsynced(disk, durable_mode, small_segments):
     return disk.image().files(), segments(disk.directory)[-1].name, contents(users)
 
 
-def test_a_segment_that_compaction_has_only_created_ends_no_log(unsynced, durable_mode, tmp_path):
-    """A kill between creating and writing compaction's output, whose id is lower than that of a segment begun
-    meanwhile: the empty file was taken for the end of the log, and the newer segment was removed."""
+def test_empty_compaction_output_is_not_the_end_of_the_log(unsynced, durable_mode, tmp_path):
+    """The process was killed between creating and writing the compaction output, whose id is lower
+    than that of a segment started concurrently. Recovery treated the empty file as the end of the
+    log and removed the newer segment."""
     files, newest, documents = unsynced
     number = int(newest[:-4], 16)
     newer = bytearray(files.pop(newest))
-    # The newest segment under the next id: what it would have got had compaction begun before it.
+    # Give the newest segment the next id, as if compaction had started before it.
     files[newest] = b""
     files[f"{number + 1:010x}.seg"] = renumbered(newer, number + 1)
     with open_files(files, tmp_path / "crashed", durable_mode) as db:
@@ -173,11 +182,11 @@ def renumbered(segment, number):
     return bytes(segment)
 
 
-def test_health_names_the_place_when_a_segment_lost_all_its_frames(
+def test_health_reports_the_file_when_a_segment_lost_all_its_frames(
     disk, durable_mode, small_segments, tmp_path
 ):
-    """Its first frame did not reach the disk, later segments did and were dropped: health told how many bytes
-    were cut off, but not where."""
+    """The segment's first frame did not reach the disk, so later segments were dropped. The health
+    check reported how many bytes were truncated, but not where."""
     db = velocity.open(disk.directory, storage_mode=durable_mode, flush_interval=3600)
     users = db.create_collection("users")
     n = 0
@@ -189,12 +198,15 @@ def test_health_names_the_place_when_a_segment_lost_all_its_frames(
     files[first] = files[first][:128] + bytes(len(files[first]) - 128)
     with open_files(files, tmp_path / "crashed", durable_mode) as db:
         assert contents(db["users"]) == {}
-        assert f"torn tail was cut off at {tmp_path / 'crashed' / first}" in str(db.health())
+        assert (
+            f"truncated an incomplete write (torn tail) at {tmp_path / 'crashed' / first}"
+            in str(db.health())
+        )
 
 
 @pytest.mark.parametrize("size", [1, 8, 40, 100])
-def test_a_header_that_was_half_written_is_no_damage(size, unsynced, durable_mode, tmp_path):
-    """A crash while a segment was being made, with a part of its header on disk: opening was refused."""
+def test_partly_written_header_is_not_corruption(size, unsynced, durable_mode, tmp_path):
+    """After a crash during segment creation left part of the header on disk, open failed."""
     files, newest, documents = unsynced
     files[newest] = files[newest][:size] + bytes(len(files[newest]) - size)
     write_files(tmp_path / "seen", files)
@@ -205,8 +217,8 @@ def test_a_header_that_was_half_written_is_no_damage(size, unsynced, durable_mod
         assert "a" in found
 
 
-def test_what_older_versions_kept_to_open_quickly_goes(durable_mode, tmp_path):
-    """Hints and checkpoints; half-written hints stayed for ever."""
+def test_obsolete_hint_and_checkpoint_files_are_removed(durable_mode, tmp_path):
+    """Older versions wrote hint and checkpoint files. Partly written hints were never removed."""
     data = tmp_path / "data"
     with velocity.open(data, storage_mode="persistent") as db:
         db.create_collection("users").put("a", {"n": 1})
@@ -218,8 +230,8 @@ def test_what_older_versions_kept_to_open_quickly_goes(durable_mode, tmp_path):
     assert not (data / "CHECKPOINT").exists()
 
 
-def test_health_tells_of_a_manifest_that_cannot_be_written(durable_mode, tmp_path):
-    """create_collection raised and health said that all was well."""
+def test_health_reports_a_failed_manifest_write(durable_mode, tmp_path):
+    """create_collection raised, but the health check reported no problem."""
     with velocity.open(tmp_path / "data", storage_mode=durable_mode) as db:
         with fault("write", errno.EIO), pytest.raises(StorageError):
             db.create_collection("users")

@@ -1,4 +1,4 @@
-"""Bugs of the engine that reviews found: each test says the cause and the harm."""
+"""Regression tests for the engine. Each docstring gives the bug's cause and effect."""
 
 from __future__ import annotations
 
@@ -33,8 +33,9 @@ def faults():
 
 
 @pytest.mark.parametrize("point", ["sync_directory", "rename", "sync"])
-def test_a_refused_write_does_not_come_back(tmp_path, faults, point):
-    """The file was synced before the step that failed, and counted as durable: the undone write was there after reopening."""
+def test_failed_write_does_not_reappear_after_a_reopen(tmp_path, faults, point):
+    """The file was synced before the failing step and counted as durable, so the rolled-back write
+    reappeared after a reopen."""
     db = velocity.open(tmp_path / "db", sync_writes=True)
     users = db.create_collection("users")
     faults(point, 0, 5)
@@ -62,8 +63,9 @@ def test_refreshing_an_expiry_takes_no_memory(write):
         assert db.stats().memory_usage < 1 << 20
 
 
-def test_deletes_are_let_through_at_the_limit():
-    """A refused put left its new field names uncharged, and every later write, deletes too, was refused for them."""
+def test_deletes_succeed_at_the_memory_limit():
+    """A rejected put left its new field names uncharged. Every later write, even a delete, was
+    rejected because of them."""
     with velocity.open(max_memory=1 << 20) as db:
         users = db.create_collection("users")
         count = 0
@@ -75,8 +77,8 @@ def test_deletes_are_let_through_at_the_limit():
         users.put("again", {"text": "x"})
 
 
-def test_refused_field_names_stay_refused():
-    """A refused put charged its new names all the same, so that its next attempt went through."""
+def test_field_names_over_the_memory_limit_are_rejected_on_retry():
+    """A rejected put still charged its new names, so the retry succeeded."""
     with velocity.open(max_memory=1 << 20) as db:
         users = db.create_collection("users")
         users.put("known", {"n": 1})
@@ -85,12 +87,13 @@ def test_refused_field_names_stay_refused():
             with pytest.raises(MemoryLimitError):
                 users.put("wide", wide)
             assert not users.delete("wide")
-            users.put("known", {"n": 2})  # without new names it is not their fault
+            users.put("known", {"n": 2})  # a write without new names still succeeds
         assert db.stats().memory_usage < 1 << 20
 
 
-def test_files_stay_out_of_the_standard_streams(tmp_path):
-    """In a daemon that closed them the log got descriptor 2, and what was printed overwrote it."""
+def test_files_do_not_use_the_standard_descriptors(tmp_path):
+    """In a daemon that had closed them, the log got descriptor 2 and printed output
+    overwrote it."""
 
     def daemon():
         for fd in range(3):
@@ -113,11 +116,11 @@ def test_dropped_collections_take_little_memory():
         for n in range(3000):
             db.create_collection("users").put("u", {f"field{n}": 1})
             db.drop_collection("users")
-        assert db.stats().memory_usage < 3000 * 500  # what stands for each until the end
+        assert db.stats().memory_usage < 3000 * 500  # a small entry remains for each until close
 
 
-def test_dropped_collections_are_not_looked_through():
-    """Finding and listing collections passed over all that were ever dropped."""
+def test_dropped_collections_do_not_slow_down_listing():
+    """Finding and listing collections iterated over every collection that was ever dropped."""
 
     def time_to_list():
         return min(timeit.repeat(db.list_collections, timer=time.thread_time, number=10, repeat=20))
@@ -132,7 +135,7 @@ def test_dropped_collections_are_not_looked_through():
         assert db.list_collections() == ["users"]
 
 
-def test_refused_collections_take_no_memory(tmp_path):
+def test_failed_create_collection_leaks_no_memory(tmp_path):
     """Each create_collection that failed left a table and names until the database was closed."""
     with velocity.open(tmp_path / "db") as db:
         usage = []
@@ -159,7 +162,8 @@ def test_a_document_outlives_its_collection():
 
 @pytest.mark.parametrize("mapping", [dict, OrderedDict, lambda d: MappingProxyType(dict(d))])
 def test_operators_in_any_mapping(mapping):
-    """Only an exact dict was looked through: other mappings stored a field named `$inc`."""
+    """Only exact dicts were checked for operators, so other mappings stored a field named
+    `$inc`."""
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("u", {"n": 1})
@@ -168,7 +172,8 @@ def test_operators_in_any_mapping(mapping):
 
 
 def test_a_ttl_counts_from_the_commit():
-    """It counted from before the caller's generator ran: documents could be born expired."""
+    """The TTL started before the caller's generator ran, so documents could be expired when they
+    were written."""
     with velocity.open() as db:
         users = db.create_collection("users")
 
@@ -185,7 +190,8 @@ def test_a_ttl_counts_from_the_commit():
 
 
 def test_a_batch_that_alternates_between_many_collections():
-    """Slots were reserved once per run of one collection, and a second reservation replaced the first."""
+    """Slots were reserved once per consecutive group of a collection's operations, and a second
+    reservation replaced the first."""
     with velocity.open() as db:
         names = [f"c{n}" for n in range(7)]
         for name in names:
@@ -200,8 +206,8 @@ def test_a_batch_that_alternates_between_many_collections():
 
 
 def test_a_batch_that_alternates_logs_new_names_once(tmp_path):
-    """The new field names of a collection were logged again whenever the batch came back to it:
-    16,000 small documents made a batch of more than 1 GiB, which was refused."""
+    """A collection's new field names were logged again each time the batch returned to it. 16,000
+    small documents made a batch of more than 1 GiB, which was rejected."""
     operations = [
         BatchOperation("put", name, id=f"{n}", fields={f"field {n}": n})
         for n in range(200)
@@ -218,8 +224,9 @@ def test_a_batch_that_alternates_logs_new_names_once(tmp_path):
     assert sizes[0] == sizes[1]
 
 
-def test_compacting_everything_away_leaves_a_sound_directory(tmp_path):
-    """Segments whose newest records were all dead left a gap in the sequences that looked like a loss."""
+def test_compacting_only_dead_records_leaves_a_valid_directory(tmp_path):
+    """Segments whose newest records were all dead left a gap in the sequence numbers that looked
+    like data loss."""
     with velocity.open(tmp_path / "db") as db:
         users = db.create_collection("users")
         users.put_many((f"u{n}", {}) for n in range(1000))
@@ -233,8 +240,9 @@ def test_compacting_everything_away_leaves_a_sound_directory(tmp_path):
         assert list(db["users"]) == ["new"]
 
 
-def test_expired_documents_whose_slots_look_alike(durable_mode, tmp_path):
-    """The second of two with one tag and one expiry was taken for the first: deleting that twice never ended."""
+def test_documents_with_equal_tag_and_expiry_are_all_reaped(durable_mode, tmp_path):
+    """Of two documents with the same tag and expiry, the second was mistaken for the first, and
+    deleting that one again looped forever."""
     with velocity.open(tmp_path / "db", storage_mode=durable_mode) as db:
         users = db.create_collection("users")
         seed = manifest_load(str(tmp_path / "db"))["hash_seed"]
@@ -254,8 +262,8 @@ def test_expired_documents_whose_slots_look_alike(durable_mode, tmp_path):
 
 
 def test_a_collection_dropped_while_documents_expire(tmp_path):
-    """Expired documents of all collections are deleted in one batch. It looked at the names of one
-    that had just been dropped, which were gone. In a fork: it ended the process."""
+    """Expired documents of all collections are deleted in one batch, which read the freed names of
+    a collection that had just been dropped. Runs in a fork because the bug crashed the process."""
     count = 20
 
     def run():
@@ -272,7 +280,7 @@ def test_a_collection_dropped_while_documents_expire(tmp_path):
                 if len(reads) == count + 1:
                     drop.start()
                 if len(reads) > count:
-                    drop.join(0.02)  # it waits for readers from before, such as this one
+                    drop.join(0.02)  # the drop waits for earlier readers, such as this one
 
         file_watch(watch)
         documents = [("dropped", {}), *[("kept", {"data": bytes(20_000)})] * count]
@@ -287,9 +295,10 @@ def test_a_collection_dropped_while_documents_expire(tmp_path):
     assert run_in_fork(run) == ""
 
 
-def test_a_filter_in_a_cycle_frees_no_names_of_its_database():
-    """The collector cleared the filter's owner, by which it told whether the names were its own: it freed those
-    of the engine, and whatever the database did next was with freed memory. In a child: it ended the process."""
+def test_collecting_a_filter_does_not_free_the_name_dictionary():
+    """The collector cleared the filter's owner, so the filter treated the engine's names as its own
+    and freed them. The database then used freed memory. Runs in a child because the bug crashed the
+    process."""
     code = """
 import gc, velocity
 db = velocity.VelocityDB()
@@ -309,7 +318,7 @@ gc.collect()
 
 
 def test_two_columns_of_one_field():
-    """The first of them was all nulls: a name's number led to the last column alone."""
+    """The first column was all nulls, because a name number mapped only to the last column."""
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put_many((f"u{n}", {"n": n}) for n in range(3))
@@ -317,7 +326,7 @@ def test_two_columns_of_one_field():
         assert sorted(first.objects()) == sorted(second.objects()) == [0, 1, 2]
 
 
-def test_a_cached_count_does_not_take_a_removed_index_for_an_empty_one():
+def test_cached_count_does_not_treat_a_dropped_index_as_empty():
     """Another thread can drop the index, or close the database, after the plan was looked up."""
     with velocity.open() as db:
         c = db.create_collection("c")

@@ -1,4 +1,5 @@
-"""Hashes that stand for an identity differ for short inputs, which XXH3 confuses across nearby seeds."""
+"""Hashes used as identities must differ for short inputs, on which XXH3 collides across nearby
+seeds."""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ import velocity
 from support.crash.files import image, segments
 
 
-def test_a_restore_tells_equal_ids_of_two_collections_apart(tmp_path):
+def test_restore_distinguishes_equal_ids_in_two_collections(tmp_path):
     ids = [str(n) for n in range(1000)]
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         for name in ("users", "orders"):
@@ -22,7 +23,7 @@ def test_a_restore_tells_equal_ids_of_two_collections_apart(tmp_path):
         assert (len(db["users"]), len(db["orders"])) == (0, 1000)
 
 
-def test_an_index_does_not_take_the_stored_keys_of_another_definition(tmp_path):
+def test_index_does_not_adopt_stored_keys_of_another_definition(tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         documents = db.create_collection("c")
         documents.put_many((str(n), {"at0": n, "at3": 1000 + n}) for n in range(100))
@@ -50,5 +51,5 @@ def test_a_segment_compacted_in_another_copy_is_rejected(tmp_path):
             db.compact()
     (ours,), (theirs,) = segments(tmp_path / "one"), segments(tmp_path / "two")
     theirs.replace(ours)
-    with pytest.raises(velocity.CorruptionError, match="not the one"):
+    with pytest.raises(velocity.CorruptionError, match="segment header does not match"):
         velocity.open(tmp_path / "one")

@@ -1,5 +1,8 @@
-"""Documents that no encoder wrote, in a log whose checksums are right. Opening does not look into bodies (`verify` does):
-readers that took bodies for valid went past their bytes, or told of an error that nobody had filled in."""
+"""Malformed documents in a log with valid checksums.
+
+Open does not validate bodies (`verify` does). Readers that assumed a valid body read out of bounds,
+or reported an uninitialized error.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ import pytest
 from support.crash.hostile import HostileLog
 from velocity import CorruptionError
 
-UNKNOWN_NAME = b"\xe0\xd4\x03"  # the number of a name that is none
+UNKNOWN_NAME = b"\xe0\xd4\x03"  # a name number that is not in the dictionary
 UNKNOWN_FIELD = b"\x01" + UNKNOWN_NAME + b"\xa0"
 
 
@@ -27,23 +30,24 @@ def mode(request):
     return request.param
 
 
-def test_a_column_of_a_name_that_is_none(log, mode):
-    """Its place was looked up behind the end of those there are."""
+def test_column_with_an_unknown_name_number(log, mode):
+    """The column lookup read past the end of its array."""
     with log.open([UNKNOWN_FIELD], mode) as data:
         assert data.column("n1").mask.tolist() == [True]
         assert [column.name for column in data._columns(None)] == ["_id"]
 
 
-def test_characters_of_a_text_that_is_none(log, mode):
-    """Bytes that begin no character had no room, and one that was cut off went on behind the text."""
+def test_column_with_invalid_utf8(log, mode):
+    """No space was reserved for invalid lead bytes, and a truncated character was read past the end
+    of the string."""
     with log.open(
         [b"\x01\x02\x48" + b"\x80" * 8, b"\x01\x02\x41\xf0", b"\x01\x02\x44\xf7\xbf\xbf\xbf"], mode
     ) as data:
         assert set(data.column("n1").tolist()) <= {"", "\0", "\ufffd"}
 
 
-def test_values_in_order_with_a_name_that_is_none(log, mode):
-    """The name was read where none is."""
+def test_comparison_with_an_unknown_name_number(log, mode):
+    """The name was read out of bounds."""
     with log.open(
         [of_object(UNKNOWN_FIELD), of_object(UNKNOWN_FIELD[:-1] + b"\xa1")], mode
     ) as data:
@@ -52,11 +56,11 @@ def test_values_in_order_with_a_name_that_is_none(log, mode):
             data.aggregate([{"$group": {"_id": None, "least": {"$min": "$n1"}}}])
 
 
-def test_a_strict_schema_and_a_name_that_is_none(log, mode):
-    """The name was to be told, and read where none is; then the error was what the stack held."""
+def test_strict_schema_with_an_unknown_name_number(log, mode):
+    """The name for the error message was read out of bounds, and the error was uninitialized."""
     with (
         log.open([UNKNOWN_FIELD], mode) as data,
-        pytest.raises(CorruptionError, match="the body of a document"),
+        pytest.raises(CorruptionError, match="a document is corrupt"),
     ):
         data.evolve({"name": "s", "strict": True, "fields": {"n0": {"type": "INT"}}})
 
@@ -69,9 +73,9 @@ READERS = {
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_keys_of_a_name_that_is_none(log, mode, reader):
-    """The error was what the stack held, or that there was no memory."""
+def test_key_with_an_unknown_name_number_raises_corruption_error(log, mode, reader):
+    """The error was uninitialized, or wrongly reported out of memory."""
     with log.open([of_object(UNKNOWN_FIELD)], mode) as data:
-        with pytest.raises(CorruptionError, match="the body of a document"):
+        with pytest.raises(CorruptionError, match="a document is corrupt"):
             READERS[reader](data)
         assert data.put("whole", {"n1": 1}) == 1

@@ -1,4 +1,4 @@
-"""Bugs of the log and of recovery after failures: each test says the cause and the harm."""
+"""Regression tests for the log and recovery. Each docstring gives the bug's cause and effect."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from velocity._core import engine
 SEGMENT_MAX = 1 << 30  # bytes that a segment may have
 
 
-def test_a_write_is_not_taken_back_while_it_is_synced(persistent):
-    """The first call to hear of another's failure took back all writes that were not on disk, also
-    those being synced just then. put returned, its document was gone, and reopening was refused:
-    frames that had been synced were missing."""
+def test_write_is_not_rolled_back_during_its_sync(persistent):
+    """The first call to notice another call's failure rolled back all unsynced writes, including
+    those being synced. put returned, its document was gone, and the next open failed because synced
+    frames were missing."""
     db = persistent.open(sync_writes=True)
     users = db.create_collection("users")
     users.put("first", {"n": 0})
@@ -39,14 +39,14 @@ def test_a_write_is_not_taken_back_while_it_is_synced(persistent):
             puts.append(pool.submit(users.put, "a", {"n": 1}))
             wait_until_set(begun)
             engine.file_watch(None)
-            engine.fault_set("write", 0, errno.EIO)  # what says that the entry is on disk
+            engine.fault_set("write", 0, errno.EIO)  # the write that marks the entry as durable
 
     with ThreadPoolExecutor() as pool:
         engine.file_watch(watch)
         failed = pool.submit(db.create_collection, "more")
         wait([failed])
         told = pool.submit(users.create_index, "n")
-        wait([told], timeout=0.2)  # it must wait for the sync, and no call on files shows that
+        wait([told], timeout=0.2)  # it must wait for the sync, which no file operation reveals
         go_on.set()
     engine.fault_clear()
     assert puts[0].result(DEADLINE) == 1
@@ -58,9 +58,9 @@ def test_a_write_is_not_taken_back_while_it_is_synced(persistent):
     assert set(persistent.reopen()["users"]) == {"first", "a"}
 
 
-def test_what_a_failed_sync_left_is_written_again(durable):
-    """Reopening only synced the end of the log once more. After a failure the system may take for
-    clean what is not on disk, and such a sync does nothing: power loss took what was served."""
+def test_log_tail_is_rewritten_after_a_failed_sync(durable):
+    """Open only synced the log tail again. After a failed sync the kernel may mark unwritten pages
+    as clean, so that sync does nothing, and a power loss lost data that had been served."""
     db = durable.open(flush_interval=3600)
     users = db.create_collection("users")
     users.put("a", {"n": 1})
@@ -80,9 +80,9 @@ def test_what_a_failed_sync_left_is_written_again(durable):
     assert set(db["users"]) == {"a", "b"}
 
 
-def test_a_directory_that_was_there_is_synced_into_its_parent(durable_mode, tmp_path):
-    """Only one that the database had just made was. Power loss took one that somebody else had, or
-    an opening that then failed, with all that was acknowledged in it."""
+def test_parent_of_an_existing_directory_is_synced(durable_mode, tmp_path):
+    """The parent was synced only if open had just created the directory. A power loss could remove
+    a directory created by the user or by a failed open, with all acknowledged writes in it."""
     data = tmp_path / "data"
     data.mkdir()
     calls = []
@@ -92,15 +92,16 @@ def test_a_directory_that_was_there_is_synced_into_its_parent(durable_mode, tmp_
     assert ("sync_directory", str(tmp_path), True) in calls
 
 
-def test_a_parent_that_may_not_be_read_is_left_to_others(durable_mode, tmp_path):
-    """Else a directory that was made for the database by somebody with more rights is refused."""
+def test_unreadable_parent_directory_does_not_fail_open(durable_mode, tmp_path):
+    """Otherwise a data directory created by a more privileged user could not be opened."""
     (tmp_path / "data").mkdir()
     with fault("sync_directory", errno.EACCES, once=True):
         velocity.open(tmp_path / "data", storage_mode=durable_mode).close()
 
 
-def test_a_segment_that_was_extended_is_not_read_whole(durable, tmp_path):
-    """Recovery took as much memory as the newest segment's file was long, were it only a hole."""
+def test_recovery_bounds_its_read_of_an_oversized_segment(durable, tmp_path):
+    """Recovery allocated as much memory as the size of the newest segment file, even if it was
+    sparse."""
     db = durable.open(flush_interval=3600)
     db.create_collection("users").put("a", {"n": 1})
     db.flush()
@@ -108,7 +109,7 @@ def test_a_segment_that_was_extended_is_not_read_whole(durable, tmp_path):
     (segment,) = segments(copy)
     size = segment.stat().st_size
     cut(segment, 8 * SEGMENT_MAX)
-    for after in count():  # each read of an opening fails in turn, and tells how much it was to be
+    for after in count():  # fail each read of open in turn; the error gives its size
         with fault("read", errno.EIO, after), pytest.raises(StorageError) as caught:
             velocity.open(copy, storage_mode=durable.mode)
         wanted = int(re.search(r"read (\d+) bytes", str(caught.value))[1])

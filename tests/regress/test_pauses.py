@@ -1,6 +1,8 @@
-"""Writers waited while files were cut and removed: a disk that discards the blocks takes 100 ms for a segment.
+"""Writers were blocked while files were truncated or removed, which takes 100 ms per segment on a
+disk that discards blocks.
 
-Each such call is shown to a watcher, which writes: with a lock that writers take held, it would wait for ever.
+A file observer writes during each such call. If the call held a lock that writers need, the write
+would deadlock.
 """
 
 from __future__ import annotations
@@ -14,7 +16,8 @@ from velocity._core import engine
 
 @contextlib.contextmanager
 def writing_at(wanted, users, directory):
-    """Write whenever such a call is made on a segment that is there now; gives the calls at which that was done."""
+    """Write during each `wanted` operation on an existing segment. Yields the list of
+    those calls."""
     paths, calls = [str(path) for path in segments(directory)], []
 
     def watch(point, path, to, done, error):
@@ -27,7 +30,7 @@ def writing_at(wanted, users, directory):
     engine.file_watch(None)
 
 
-def test_a_write_while_compaction_removes_segments(small_segments, durable):
+def test_writes_proceed_while_compaction_removes_segments(small_segments, durable):
     db = durable.open(flush_interval=3600)
     users = db.create_collection("users")
     for n in range(20):
@@ -37,8 +40,8 @@ def test_a_write_while_compaction_removes_segments(small_segments, durable):
     assert calls and users["a"]["n"] == 19
 
 
-def test_a_write_while_unused_room_is_given_back(durable):
-    """After a second without a write."""
+def test_writes_proceed_while_preallocated_space_is_reclaimed(durable):
+    """The space is reclaimed after one second without writes."""
     users = durable.open(flush_interval=0.01).create_collection("users")
     for n in range(500):
         users.put(f"u{n}", {"data": bytes(4000)})
@@ -48,8 +51,9 @@ def test_a_write_while_unused_room_is_given_back(durable):
 
 
 def test_the_log_is_synced_while_many_documents_expire(durable):
-    """All that was due was removed before the next sync: writes of others came to the disk seconds
-    later than flush_interval says. With this one a sync follows each batch of deletes."""
+    """All expired documents were removed before the next sync, so other writes became durable
+    seconds later than flush_interval allows. With this interval a sync follows each batch of
+    deletes."""
     db = durable.open(flush_interval=1e-9)
     sessions = db.create_collection("sessions")
     left = set()

@@ -1,4 +1,4 @@
-"""collection.watch: every change once and in order, waiting, closing; in each mode."""
+"""collection.watch in each storage mode: event order, blocking, closing and filters."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.needs("watch")
 
 
 @pytest.mark.needs("atomic")
-def test_each_verb(db, users):
+def test_each_write_method_emits_an_event(db, users):
     other = db.create_collection("other")
     with users.watch() as watch:
         users.insert("a", {"n": 1})
@@ -53,7 +53,7 @@ def test_each_verb(db, users):
 
 
 @pytest.mark.needs("atomic", "sequence_numbers")
-def test_stats_has_the_sequence_of_the_last_event(db, users):
+def test_stats_sequence_matches_the_last_event(db, users):
     with users.watch() as watch:
         users.put("a", {})
         with db.transaction() as tx:
@@ -62,7 +62,7 @@ def test_stats_has_the_sequence_of_the_last_event(db, users):
 
 
 @pytest.mark.needs("sequence_numbers")
-def test_a_batch_has_one_sequence_and_may_be_large(db, users):
+def test_events_of_a_large_batch_share_one_sequence_number(db, users):
     watch = users.watch()
     before = db.stats().sequence
     users.insert_many((f"u{n}", {"n": n, "text": "x" * 500}) for n in range(3000))
@@ -72,7 +72,7 @@ def test_a_batch_has_one_sequence_and_may_be_large(db, users):
     places(events)
 
 
-def test_a_large_document(users):
+def test_large_document_is_delivered(users):
     watch = users.watch()
     users.put("large", {"text": "x" * 3_000_000})
     users.put("small", {})
@@ -82,7 +82,7 @@ def test_a_large_document(users):
     ]
 
 
-def test_expiry_is_seen(users):
+def test_expiry_emits_an_expire_event(users):
     watch = users.watch()
     users.insert("short", {"n": 1}, ttl=0.05)
     users.insert("kept", {"n": 1}, ttl=1000)
@@ -93,7 +93,7 @@ def test_expiry_is_seen(users):
     assert (expired.id, expired.document, expired.version) == ("short", None, 1)
 
 
-def test_a_failed_batch_is_not_seen(db, users):
+def test_failed_batch_emits_no_events(db, users):
     users.insert("there", {})
     watch = users.watch()
     with pytest.raises(velocity.DuplicateKeyError):
@@ -106,14 +106,14 @@ def test_a_failed_batch_is_not_seen(db, users):
     assert drain(watch) == []
 
 
-def test_watching_begins_with_the_call(users):
+def test_watch_omits_earlier_changes(users):
     users.insert("before", {})
     watch = users.watch()
     users.insert("after", {})
     assert [event.id for event in drain(watch)] == ["after"]
 
 
-def test_a_document_is_of_the_change_and_stays(users):
+def test_event_is_an_immutable_snapshot(users):
     watch = users.watch()
     users.put("a", {"n": 1})
     users.put("a", {"n": 2})
@@ -125,7 +125,7 @@ def test_a_document_is_of_the_change_and_stays(users):
         first.kind = "other"
 
 
-def test_next_waits_and_gives_up(users):
+def test_next_blocks_until_a_change_or_the_timeout(users):
     watch = users.watch()
     assert watch.next(0) is None
     assert watch.next(0.02) is None
@@ -137,7 +137,7 @@ def test_next_waits_and_gives_up(users):
     assert [event.id for event in heard] == ["a"]
 
 
-def test_close_ends_the_wait_of_another_thread(users):
+def test_close_wakes_a_waiting_thread(users):
     watch = users.watch()
     ended = []
     thread = threading.Thread(target=lambda: ended.append(list(watch)))
@@ -151,7 +151,7 @@ def test_close_ends_the_wait_of_another_thread(users):
 
 
 @pytest.mark.parametrize("waiting", [False, True])
-def test_closing_the_database_is_said(waiting, store):
+def test_next_raises_when_the_database_closes(waiting, store):
     db = store.open()
     watch = db.create_collection("users").watch()
     errors = []
@@ -173,7 +173,7 @@ def test_closing_the_database_is_said(waiting, store):
     watch.close()
 
 
-def test_dropping_the_collection_is_said(db, users):
+def test_next_raises_when_the_collection_is_dropped(db, users):
     watch = users.watch()
     errors = []
 
@@ -195,12 +195,12 @@ def test_dropping_the_collection_is_said(db, users):
 
 
 @pytest.mark.parametrize("since", ["1", 1.5, True, -1, 2**63, [1]])
-def test_a_since_that_is_none(since, users):
+def test_invalid_since_is_rejected(since, users):
     with pytest.raises(QueryError, match="since"):
         users.watch(since=since)
 
 
-def test_of_a_database(db, users):
+def test_database_watch_takes_a_collection_name(db, users):
     watch = db.watch("users", None, since=None)
     users.put("a", {})
     assert [event.id for event in drain(watch)] == ["a"]
@@ -208,7 +208,7 @@ def test_of_a_database(db, users):
         db.watch("absent")
 
 
-def test_many_watches_and_the_state_they_lead_to(db, users):
+def test_concurrent_watches_get_the_same_replayable_events(db, users):
     watches = [users.watch() for _ in range(10)]
     for n in range(200):
         users.put(f"u{n % 30}", {"n": n})
@@ -222,7 +222,7 @@ def test_many_watches_and_the_state_they_lead_to(db, users):
 # --- filters ----------------------------------------------------------------------------------
 
 
-def test_a_filter_looks_at_the_document_after_the_change(users):
+def test_filter_applies_to_the_document_after_the_change(users):
     watch = users.watch({"n": {"$gte": 10}, "kind": "a"})
     users.put("x", {"n": 10, "kind": "a"})
     users.update("x", {"n": 9})
@@ -239,14 +239,14 @@ def test_a_filter_looks_at_the_document_after_the_change(users):
     ]
 
 
-def test_a_filter_of_fields_that_come_later(users):
+def test_filter_matches_fields_first_written_later(users):
     watch = users.watch({"later.deep": 1})
     users.put("a", {"n": 1})
     users.put("b", {"later": {"deep": 1}})
     assert [event.id for event in drain(watch)] == ["b"]
 
 
-def test_most_does_not_match(users):
+def test_selective_filter_skips_other_changes(users):
     watch = users.watch({"n": {"$in": [7, 4321]}})
     for n in range(5000):
         users.put("a", {"n": n})
@@ -254,8 +254,8 @@ def test_most_does_not_match(users):
     assert watch.next(0.01) is None
 
 
-def test_a_filter_of_ids(users):
-    """Removals come of the ids it names alone."""
+def test_id_filter_also_applies_to_deletes(users):
+    """Delete events are delivered only for the ids that the filter specifies."""
     users.put("kept", {"n": 1})
     watch = users.watch({"_id": {"$in": ["a", "kept"]}, "n": {"$gte": 1}})
     either = users.watch({"$or": [{"_id": "b"}, {"n": 5}]})
@@ -274,21 +274,21 @@ def test_a_filter_of_ids(users):
         users.watch({"_id": {"$nonsense": 1}})
 
 
-def test_a_pattern(users):
+def test_regex_filter(users):
     watch = users.watch({"name": {"$regex": "^an+"}})
     users.put_many((name, {"name": name}) for name in ("ann", "bob", "anna", "man"))
     assert [event.id for event in drain(watch)] == ["ann", "anna"]
 
 
 @pytest.mark.parametrize("filter", [{"$nonsense": 1}, {"n": {"$gt": 1, "x": 2}}, 5, "n"])
-def test_a_filter_that_makes_no_sense(filter, users):
+def test_invalid_filter_is_rejected(filter, users):
     with pytest.raises(QueryError):
         users.watch(filter)
 
 
 @pytest.mark.parametrize("also", [{}, {"_id": {"$ne": "x"}}], ids=["", "with ids"])
-def test_what_a_filter_cannot_decide_is_said_and_nothing_is_skipped(also, persistent):
-    """A pattern that takes too long is an error of that change; those before it come first."""
+def test_filter_error_is_raised_without_skipping_the_change(also, persistent):
+    """A regex timeout is raised for that change, after the earlier changes are delivered."""
     users = persistent.open().create_collection("users")
     watch = users.watch({**also, "text": {"$regex": "^(a|a|aa)*$"}})
     users.put("before", {"text": "aa"})
@@ -333,7 +333,7 @@ def test_async_for(store):
     "timeout", [pytest.param(0, marks=pytest.mark.needs("same_process")), DEADLINE]
 )
 def test_a_cancelled_wait_loses_nothing(store, timeout):
-    """A client's change may still be on its way to the thread of the cancelled wait."""
+    """On a client, a change may still be in flight to the thread of the cancelled wait."""
 
     async def main():
         async with store.open_async() as db:

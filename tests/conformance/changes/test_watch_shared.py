@@ -13,7 +13,7 @@ from velocity.aio import AsyncWatch
 pytestmark = pytest.mark.needs("watch")
 
 
-def test_a_timeout_holds_while_another_thread_waits(users):
+def test_timeout_applies_while_another_thread_waits(users):
     watch = users.watch()
     heard = []
     thread = threading.Thread(target=lambda: heard.extend(event.id for event in watch))
@@ -27,7 +27,7 @@ def test_a_timeout_holds_while_another_thread_waits(users):
 
 
 class FirstIsLate:
-    """Where an AsyncWatch reads: here. The task that reads first learns what came of it when it is let go."""
+    """Runs the reads of an AsyncWatch inline, and delays the first result until `let_go` is set."""
 
     def __init__(self):
         self.has_read, self.let_go = asyncio.Event(), asyncio.Event()
@@ -40,7 +40,7 @@ class FirstIsLate:
         return result
 
 
-def test_a_task_gets_what_another_has_read(users):
+def test_task_receives_events_buffered_by_another_task(users):
     async def main():
         run = FirstIsLate()
         async with AsyncWatch(users.watch(), run) as watch:
@@ -54,7 +54,7 @@ def test_a_task_gets_what_another_has_read(users):
     run_async(main())
 
 
-def test_close_ends_a_task_that_is_about_to_wait(users):
+def test_close_wakes_a_task_that_is_about_to_wait(users):
     async def main():
         run = FirstIsLate()
         watch = AsyncWatch(users.watch(), run)

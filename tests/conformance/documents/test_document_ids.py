@@ -1,4 +1,4 @@
-"""Ids: str of 1 to 1,024 bytes of UTF-8, whatever is in them."""
+"""An id is any str of 1 to 1,024 bytes of UTF-8."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ BAD = {
 }
 
 
-def test_good_ids(durable):
+def test_valid_ids_survive_a_reopen(durable):
     users = durable.open().create_collection("users")
     for n, id in enumerate(GOOD):
         assert users.insert(id, {"n": n}) == 1
@@ -64,7 +64,7 @@ def check_good_ids(users):
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize("kind", BAD)
-def test_bad_ids(kind, db, users):
+def test_every_method_rejects_an_invalid_id(kind, db, users):
     bad = BAD[kind]
     users.insert("a", {"n": 1})
     calls = {
@@ -94,7 +94,7 @@ def test_bad_ids(kind, db, users):
 
 
 @pytest.mark.parametrize("kind", BAD)
-def test_nothing_of_a_bad_id_is_contained(kind, users):
+def test_invalid_id_is_never_contained(kind, users):
     try:
         assert BAD[kind] not in users
     except (SchemaError, TypeError) as error:
@@ -102,7 +102,7 @@ def test_nothing_of_a_bad_id_is_contained(kind, users):
 
 
 @given(strategies.ids)
-def test_any_id(users, id):
+def test_arbitrary_id_round_trips_up_to_the_size_limit(users, id):
     if len(id.encode()) > 1024:
         with pytest.raises(SchemaError):
             users.insert(id, {})

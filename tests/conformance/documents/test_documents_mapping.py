@@ -67,7 +67,7 @@ def test_pop_popitem_setdefault_clear(users):
     assert contents(users) == {}
 
 
-def test_update_is_the_document_verb(users):
+def test_update_takes_an_id_unlike_dict_update(users):
     users["a"] = {"n": 1}
     users.update("a", {"m": 2})
     assert users["a"].fields == {"n": 1, "m": 2}
@@ -122,7 +122,7 @@ def scan(users, **bounds):
     return [doc.id for doc in docs]
 
 
-def test_scan_all_in_order_of_utf8(filled):
+def test_scan_orders_ids_by_utf8_bytes(filled):
     assert scan(filled) == ORDERED
     assert scan(filled, reverse=True) == ORDERED[::-1]
 
@@ -164,12 +164,12 @@ def test_scan_limit(filled):
 @pytest.mark.parametrize(
     "bounds", [{"limit": -1}, {"limit": "3"}, {"prefix": 5}, {"start": b"a"}, {"end": 3}], ids=repr
 )
-def test_scan_refuses_wrong_bounds(filled, bounds):
+def test_scan_rejects_invalid_bounds(filled, bounds):
     with pytest.raises((TypeError, ValueError)):
         list(filled.scan(**bounds))
 
 
-def test_scan_sees_whole_documents_while_they_change(users):
+def test_scan_reads_each_document_atomically_during_writes(users):
     users.put_many((f"u{n:04}", {"n": 0, "copy": 0}) for n in range(2000))
     seen = []
     for turn, doc in enumerate(users.scan()):
@@ -190,7 +190,7 @@ def test_scan_after_reopen(durable):
     assert scan(users, prefix="b") == [id for id in ORDERED if id.startswith("b")]
 
 
-def test_ordered_reads_stay_right_after_writes(users):
+def test_scan_order_is_correct_after_writes(users):
     users.put_many((f"u{n}", {"id": f"u{n}"}) for n in range(0, 100, 2))
     assert len(scan(users)) == 50
     users.put_many((f"u{n}", {"id": f"u{n}"}) for n in range(1, 100, 2))

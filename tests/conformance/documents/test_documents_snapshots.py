@@ -1,4 +1,4 @@
-"""Document: a snapshot with its own fields, a mapping, and its times."""
+"""A Document is a snapshot: a read-only mapping with its own fields and timestamps."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from support.backends import cases
 from velocity import BatchOperation, Document
 
 
-def test_times_are_aware_and_in_order(users):
+def test_timestamps_are_timezone_aware_and_ordered(users):
     before = datetime.now(timezone.utc) - timedelta(milliseconds=5)
     users.insert("a", {})
     first = users["a"]
@@ -44,7 +44,7 @@ def test_created_restarts_after_a_delete(users):
     assert users["a"].created >= first.modified
 
 
-def test_modified_never_goes_back(users):
+def test_modified_is_monotonic(users):
     times = []
     for n in range(300):
         users.put(f"u{n % 7}", {"n": n})
@@ -52,7 +52,7 @@ def test_modified_never_goes_back(users):
     assert times == sorted(times)
 
 
-def test_times_survive_a_reopen(durable):
+def test_timestamps_survive_a_reopen(durable):
     users = durable.open().create_collection("users")
     users.insert("a", {})
     users.put("a", {"n": 1})
@@ -68,11 +68,11 @@ def test_times_survive_a_reopen(durable):
     assert users["a"].modified >= old.modified
 
 
-def test_later_writes_do_not_change_it(users):
+def test_later_writes_do_not_change_a_snapshot(users):
     users.insert("a", {"n": 1, "text": "x" * 100, "list": [1, {"y": 2}]})
     doc, lazy = users.get("a"), users.get("a")
     expected = copy.deepcopy(doc.fields)
-    for n in range(200):  # replaced memory is used again
+    for n in range(200):  # forces the old memory to be reused
         users.put("a", {"n": n, "text": "y" * 100, "list": [n]})
     users.delete("a")
     users.put_many(
@@ -85,7 +85,7 @@ def test_later_writes_do_not_change_it(users):
     assert lazy.version == 1
 
 
-def test_fields_belong_to_the_caller(users):
+def test_mutating_fields_does_not_change_the_stored_document(users):
     users.insert("a", {"n": 1, "list": [1]})
     doc = users["a"]
     doc.fields["n"] = 2
@@ -99,7 +99,7 @@ def test_fields_belong_to_the_caller(users):
     assert "x" not in doc.to_dict()
 
 
-def test_as_a_mapping(users):
+def test_document_is_a_mapping(users):
     fields = {"age": 30, "name": "John", "none": None, "deep": {"x": [1]}}
     users.insert("a", fields)
     doc = users["a"]
@@ -123,7 +123,7 @@ def test_as_a_mapping(users):
     assert isinstance(doc, Mapping)
 
 
-def test_is_read_only(users):
+def test_document_is_read_only(users):
     users.insert("a", {"n": 1})
     doc = users["a"]
     with pytest.raises(TypeError):
@@ -133,7 +133,7 @@ def test_is_read_only(users):
             setattr(doc, name, 1)
 
 
-def test_repr_names_it(users):
+def test_repr_contains_the_id(users):
     users.insert("user1", {"n": 12345})
     assert "user1" in repr(users["user1"])
 
@@ -141,7 +141,7 @@ def test_repr_names_it(users):
 @pytest.mark.parametrize(
     "copied", [copy.copy, copy.deepcopy, lambda doc: pickle.loads(pickle.dumps(doc))]
 )
-def test_a_copy_has_everything_of_its_original(users, copied):
+def test_copy_preserves_all_attributes(users, copied):
     users.insert("a", {"n": 1, "deep": {"list": [1]}}, ttl=1000)
     users.update("a", {"n": 2})
     doc = users["a"]
@@ -155,7 +155,7 @@ def test_a_copy_has_everything_of_its_original(users, copied):
 @pytest.mark.parametrize(
     "copied", [copy.copy, copy.deepcopy, lambda doc: pickle.loads(pickle.dumps(doc))]
 )
-def test_a_copy_is_like_an_original_whose_fields_were_changed(users, copied):
+def test_copy_preserves_mutated_fields(users, copied):
     users.insert("a", {"n": 1, "deep": {"list": [1]}})
     doc = users["a"]
     doc.fields["n"] = 9
@@ -189,7 +189,7 @@ def test_equality(users):
     assert users["a"] != old
 
 
-def test_made_by_hand():
+def test_constructed_document_is_a_mapping():
     doc = Document("a", {"n": 1, "list": [1, 2]})
     assert doc.id == "a"
     assert doc["n"] == 1
@@ -201,7 +201,7 @@ def test_made_by_hand():
         doc["absent"]
 
 
-def test_made_by_hand_is_a_snapshot_too():
+def test_constructor_copies_the_fields():
     fields = {"list": [1]}
     doc = Document("a", fields)
     fields["n"] = 2
@@ -211,15 +211,15 @@ def test_made_by_hand_is_a_snapshot_too():
 @pytest.mark.parametrize(
     ("id", "fields"), [("", {}), (5, {}), ("a", {"n": {1, 2}}), ("a", [1]), ("x" * 1025, {})]
 )
-def test_what_cannot_be_stored_is_refused_by_the_time_it_is_inserted(id, fields, users):
+def test_invalid_document_is_rejected_by_constructor_or_insert(id, fields, users):
     with pytest.raises((ValueError, TypeError)):
         users.insert(Document(id, fields))
     assert len(users) == 0
 
 
 @pytest.mark.parametrize("size", [0, 300, 5000])
-def test_documents_that_were_read_together_outlive_each_other(users, size):
-    """They share memory when they are small; of many ids some come with the next thousand."""
+def test_documents_from_get_many_have_independent_lifetimes(users, size):
+    """Small documents share a buffer, and a long list of ids is read in several chunks."""
     count = 2500 if size < 5000 else 100
     users.put_many((f"u{n}", {"n": n, "text": "x" * size}) for n in range(count) if n % 10)
     found = users.get_many(f"u{n}" for n in range(count))
@@ -266,7 +266,7 @@ WRITES = {
         ],
     ),
 )
-def test_a_write_stores_what_was_changed_in_its_fields(write, db, users):
+def test_writing_a_document_stores_its_mutated_fields(write, db, users):
     users.insert("a", {"name": "ann", "age": 30})
     doc = users["a"]
     doc.fields["age"] = 31
@@ -280,10 +280,10 @@ def in_transaction(db, verb, *documents):
         getattr(transaction, verb)("users", "a", *documents)
 
 
-def test_match_takes_it_for_a_mapping(users):
+def test_match_statement_treats_a_document_as_a_mapping(users):
     users.insert("a", {"state": "waiting", "n": 1})
     match users["a"]:
         case {"state": "waiting", **rest}:
             assert rest == {"n": 1}
         case _:
-            pytest.fail("it matched no mapping")
+            pytest.fail("the document did not match the mapping pattern")

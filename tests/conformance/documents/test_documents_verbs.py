@@ -1,4 +1,4 @@
-"""Documents: every verb, its result and its refusal, with versions 1, 2, 3."""
+"""The document methods: their results, errors and version numbers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def test_insert(users):
     assert (doc.id, doc.version, doc.fields) == ("user1", 1, {"name": "John Doe", "age": 30})
 
 
-def test_insert_of_a_present_id(users):
+def test_insert_rejects_an_existing_id(users):
     users.insert("user1", {"n": 1})
     with pytest.raises(DuplicateKeyError, match="user1"):
         users.insert("user1", {"n": 2})
@@ -59,7 +59,7 @@ def test_update_merges(users):
 
 
 @pytest.mark.parametrize("verb", ["update", "replace"])
-def test_update_and_replace_of_an_absent_id(verb, users):
+def test_update_and_replace_reject_a_missing_id(verb, users):
     with pytest.raises(NotFoundError, match="user1"):
         getattr(users, verb)("user1", {"n": 1})
     assert contents(users) == {}
@@ -81,7 +81,7 @@ def test_delete(users):
 
 
 @pytest.mark.needs("atomic")
-def test_versions_rise_by_one_and_restart_after_a_delete(users):
+def test_versions_increment_and_restart_after_a_delete(users):
     assert users.insert("a", {}) == 1
     assert users.put("a", {}) == 2
     assert users.update("a", {"n": 1}) == 3
@@ -94,7 +94,7 @@ def test_versions_rise_by_one_and_restart_after_a_delete(users):
     assert users.put("a", {}) == 2
 
 
-def test_versions_past_a_byte(durable):
+def test_versions_above_255_survive_a_reopen(durable):
     users = durable.open().create_collection("users")
     assert [users.put("a", {"n": n}) for n in range(300)] == list(range(1, 301))
     users = durable.reopen()["users"]
@@ -102,13 +102,13 @@ def test_versions_past_a_byte(durable):
     assert users.put("a", {}) == 301
 
 
-def test_get_of_an_absent_id(users):
+def test_get_returns_the_default_for_a_missing_id(users):
     assert users.get("a") is None
     default = object()
     assert users.get("a", default) is default
 
 
-def test_get_many_keeps_order_and_holes(users):
+def test_get_many_keeps_order_and_returns_none_for_missing_ids(users):
     users.put_many([(f"u{n}", {"n": n}) for n in range(100)])
     wanted = ["u7", "absent", "u3", "u7", "u99", "", "gone"][:5] + ["gone"]
     assert [doc and doc["n"] for doc in users.get_many(wanted)] == [7, None, 3, 7, 99, None]
@@ -118,7 +118,7 @@ def test_get_many_keeps_order_and_holes(users):
     ]
 
 
-def test_many_calls_count(users):
+def test_bulk_writes_return_a_count(users):
     assert users.insert_many((f"u{n}", {"n": n}) for n in range(1000)) == 1000
     assert users.put_many([("u5", {"n": -5}), ("new", {})]) == 2
     assert users.delete_many(["u1", "absent", "u2", "new"]) == 3
@@ -127,7 +127,7 @@ def test_many_calls_count(users):
     assert users["u5"].version == 2
 
 
-def test_the_same_verbs_on_the_database(db, users):
+def test_database_has_the_document_methods(db, users):
     assert db.insert("users", "a", {"n": 1}) == 1
     assert db.put("users", "a", {"n": 2}) == 2
     assert db.update("users", "a", {"m": 1}) == 3
@@ -166,7 +166,7 @@ def test_merging_keeps_the_order_of_fields(users):
     assert list(users["a"].fields.items()) == [("x", 1), ("y", "new"), ("z", 3), ("w", 0)]
 
 
-def test_fields_are_copied_on_the_way_in(users):
+def test_put_copies_the_fields(users):
     fields = {"list": [1, 2], "deep": {"x": 1}}
     users.put("a", fields)
     fields["list"].append(3)
@@ -178,14 +178,14 @@ def test_fields_are_copied_on_the_way_in(users):
     "fields", [None, 5, "text", [("n", 1)], {1, 2}, {5: 1}, {None: 1}, {b"n": 1}], ids=repr
 )
 @pytest.mark.parametrize("verb", ["put", "update", "replace"])
-def test_fields_that_are_not_a_dict_of_str(verb, fields, users):
+def test_fields_must_be_a_dict_with_string_keys(verb, fields, users):
     users.put("a", {"n": 1})
     with pytest.raises((SchemaError, QueryError, TypeError)):  # update takes lists as pipelines
         getattr(users, verb)("a", fields)
     assert contents(users) == {"a": (1, {"n": 1})}
 
 
-def test_the_empty_document_and_the_empty_name(users):
+def test_empty_document_and_unusual_field_names(users):
     users.put("a", {})
     users.put("b", {"": 1, "\0": 2, "\N{SNOWMAN}" * 300: 3})
     assert users["a"].fields == {}

@@ -1,4 +1,4 @@
-"""Changing the schema of a live collection: all of it or nothing, whatever is written meanwhile."""
+"""Changing the schema of a live collection is atomic, even with concurrent writes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def people(db):
     return people
 
 
-def test_defaults_are_filled_into_what_is_there(people):
+def test_defaults_are_backfilled_into_existing_documents(people):
     people.update("p001", {"age": 7.0, "since": "2026-01-31T12:00:00Z", "other": [1]})
     people.put("expiring", {"name": "x"}, ttl=1000)
     new = more(more(OLD, "age", "int", required=True, default=1), "since", "time")
@@ -37,12 +37,12 @@ def test_defaults_are_filled_into_what_is_there(people):
     assert people["p001"].version == 3 and type(people["p001"]["age"]) is int
     assert sum(doc["age"] == 1 for doc in people.scan()) == 500
     people.evolve(new)
-    assert people["p000"].version == 2  # nothing is left to be done
-    with pytest.raises(SchemaError, match="'age' is required"):
+    assert people["p000"].version == 2  # the second call rewrote nothing
+    with pytest.raises(SchemaError, match="'age' of type INT is required but missing"):
         people.update("p000", {"$unset": {"age": 1}})
 
 
-def test_an_expiry_stays(people):
+def test_backfill_keeps_the_expiry(people):
     people.put("soon", {"name": "x"}, ttl=1000)
     expires = people["soon"].expires
     people.evolve(more(OLD, "age", "int", default=1))
@@ -53,20 +53,20 @@ def test_an_expiry_stays(people):
 @pytest.mark.parametrize(
     ("bad", "new", "why"),
     [
-        ({"age": "x"}, more(OLD, "age", "int"), "field 'age' wants INT, not str"),
+        ({"age": "x"}, more(OLD, "age", "int"), "field 'age' must be INT, got str"),
         (
             {},
             more(OLD, "age", "int", required=True),
-            "field 'age' is required and wants INT, but is missing",
+            "field 'age' of type INT is required but missing",
         ),
         (
             {"age": 1},
             Schema(strict=True).add_field("name", "string"),
-            "field 'age' is not in the schema, which is strict",
+            "field 'age' (int) is not declared in the strict schema",
         ),
     ],
 )
-def test_what_documents_break_is_refused_and_named(people, bad, new, why):
+def test_evolve_fails_and_lists_invalid_documents(people, bad, new, why):
     if "age" in bad:
         people.update("p007", bad)
         people.update("p123", bad)
@@ -75,7 +75,7 @@ def test_what_documents_break_is_refused_and_named(people, bad, new, why):
         people.evolve(new)
     text = str(caught.value)
     assert text.startswith(
-        "collection 'people' has documents that do not fit the new schema; nothing was changed: '"
+        "collection 'people' has documents that violate the new schema, so nothing was changed: '"
     )
     assert why in text
     if "age" in bad:
@@ -90,22 +90,22 @@ def test_what_documents_break_is_refused_and_named(people, bad, new, why):
     people.put("p007", {"name": "x", "age": "y"})
 
 
-def test_loosening_and_taking_away(people):
+def test_schema_can_be_relaxed_and_removed(people):
     people.evolve(Schema().add_field("name", "string"))
     people.put("p000", {})
     people.evolve(None)
     assert people.schema is None
     people.put("p000", {"name": 1})
-    with pytest.raises(SchemaError, match="'p000': field 'name' wants STRING, not int"):
+    with pytest.raises(SchemaError, match="'p000': field 'name' must be STRING, got int"):
         people.evolve(OLD)
     assert people.schema is None
     people.put("p000", {"name": 2})
 
 
-def test_by_the_database_and_bad_arguments(db, people):
+def test_database_evolve_and_invalid_arguments(db, people):
     db.evolve("people", {"fields": {"name": "string"}})
     assert people.schema == Schema().add_field("name", "string")
-    with pytest.raises(SchemaError, match="made of a dict, not int"):
+    with pytest.raises(SchemaError, match="must be a Schema or a dict, got int"):
         people.evolve(1)
     db.drop_collection("people")
     with pytest.raises(NotFoundError):
@@ -121,8 +121,8 @@ def test_a_collection_without_a_schema_gets_one(db):
         people.put("b", {})
 
 
-def test_writers_are_under_one_schema_or_the_other(db):
-    """Nothing that is neither may be left, whoever wins."""
+def test_concurrent_writes_conform_to_the_old_or_the_new_schema(db):
+    """Whichever call wins the race, every document conforms to the schema in effect."""
     people = db.create_collection("people", Schema().add_field("n", "int"))
     people.put_many((f"old{n}", {"n": n}) for n in range(2000))
     wide, narrow = (
@@ -137,7 +137,7 @@ def test_writers_are_under_one_schema_or_the_other(db):
                 for _ in range(40):
                     try:
                         people.evolve(narrow)
-                    except SchemaError as error:  # a writer's None, which it names
+                    except SchemaError as error:  # a writer stored None, which the error reports
                         assert "'m' is required" in str(error)
                         continue
                     assert people.schema == narrow
@@ -169,8 +169,8 @@ def test_writers_are_under_one_schema_or_the_other(db):
     assert all(type(doc["n"]) is int and type(doc["m"]) is int for doc in people.scan())
 
 
-def test_a_misfit_written_during_the_look_is_found(db):
-    """Writers that only ever write what the new schema refuses: evolve never succeeds over one."""
+def test_evolve_detects_an_invalid_concurrent_write(db):
+    """evolve never succeeds while a document violates the new schema."""
     people = db.create_collection("people", Schema())
     people.put_many((f"p{n}", {"n": 1}) for n in range(5000))
     new = Schema().add_field("n", "int", required=True)
@@ -182,7 +182,7 @@ def test_a_misfit_written_during_the_look_is_found(db):
                     people.put(f"p{n}", {"n": "text"})
                     people.put(f"p{n}", {"n": 2})
                 except SchemaError as error:
-                    assert "'n' wants INT, not str" in str(error)
+                    assert "'n' must be INT, got str" in str(error)
                     assert all(type(doc["n"]) is int for doc in people.scan())
                     return True
             return False
@@ -191,7 +191,7 @@ def test_a_misfit_written_during_the_look_is_found(db):
                 people.evolve(new)
                 return True
             except SchemaError as error:
-                assert "'n' wants INT, not str" in str(error)
+                assert "'n' must be INT, got str" in str(error)
         return False
 
     run_threads(work, 3)
@@ -231,7 +231,7 @@ def test_indexed_and_unique_fields(store):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_evolving_makes_and_drops_indexes(people):
+def test_evolve_creates_and_drops_indexes(people):
     people.create_index("other")
     by_hand = {("other_1", ("other",), False)}
     people.put_many((f"p{n:03}", {"name": "x", "mail": f"m{n}"}) for n in range(500))
@@ -246,7 +246,7 @@ def test_evolving_makes_and_drops_indexes(people):
     with pytest.raises(UniqueError, match="mail"):
         people.evolve(INDEXED)
     people.update("p001", {"mail": "m1", "age": "old"})
-    with pytest.raises(SchemaError, match="'p001': field 'age' wants INT, not str"):
+    with pytest.raises(SchemaError, match="'p001': field 'age' must be INT, got str"):
         people.evolve(INDEXED)
     assert index_list(people) == {("mail_1", ("mail",), False)} | by_hand
     assert contents(people).keys() == before.keys()
@@ -254,8 +254,8 @@ def test_evolving_makes_and_drops_indexes(people):
     assert index_list(people) == by_hand
 
 
-def test_what_is_written_behind_the_look_is_looked_at_again(db):
-    """A misfit that was let in is still there when the next one is refused: evolve has passed it over."""
+def test_documents_written_during_validation_are_revalidated(db):
+    """If one invalid write succeeds and the next is rejected, evolve missed the first."""
     people = db.create_collection("people")
     people.put_many((f"p{n}", {"n": 1}) for n in range(20_000))
     new = Schema().add_field("n", "int")
@@ -279,7 +279,7 @@ def test_what_is_written_behind_the_look_is_looked_at_again(db):
                 try:
                     people.evolve(new)
                 except SchemaError as error:
-                    assert "'x': field 'n' wants INT, not str" in str(error)
+                    assert "'x': field 'n' must be INT, got str" in str(error)
                 else:
                     people.evolve(None)
         finally:
@@ -289,7 +289,7 @@ def test_what_is_written_behind_the_look_is_looked_at_again(db):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_field_that_changes_gets_the_index_it_needs(users):
+def test_changing_a_unique_field_rebuilds_its_index(users):
     mail = Schema().add_field("mail", "string", required=True, unique=True)
     users.evolve(mail)
     users.evolve(Schema().add_field("mail", "string", unique=True))
@@ -305,23 +305,24 @@ def test_a_unique_field_that_changes_gets_the_index_it_needs(users):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_objects_may_be_unique_and_missing(users):
+def test_unique_object_field_may_be_missing(users):
     users.evolve(Schema().add_field("place", "object", unique=True))
     users.insert_many([("a", {}), ("b", {}), ("c", {"place": {"x": 1}})])
     with pytest.raises(UniqueError):
         users.insert("d", {"place": {"x": 1}})
 
 
-def test_an_index_of_the_schema_goes_with_the_schema_alone(users):
+def test_schema_index_can_only_be_dropped_by_evolve(users):
     users.evolve(Schema().add_field("age", "int", indexed=True))
-    with pytest.raises(SchemaError, match="belongs to the schema"):
+    with pytest.raises(SchemaError, match="'age_1': the schema of collection 'users' requires it"):
         users.drop_index("age_1")
     users.evolve(None)
     assert not users.indexes
 
 
-def test_a_default_that_an_index_refuses_changes_nothing(durable):
-    """It was found when documents were filled, under the new schema: then no database opened any more."""
+def test_unindexable_default_changes_nothing(durable):
+    """The error used to appear during the backfill, after which the database could not be
+    opened."""
     people = durable.open().create_collection("people")
     people.put_many([("a", {"tags": [1, 2]}), ("b", {"q": 1})])
     people.create_index(["tags", "q"])
@@ -337,13 +338,13 @@ def test_a_default_that_an_index_refuses_changes_nothing(durable):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_values_that_are_one_only_when_stored(durable):
-    """Two texts of one instant, in a unique field that becomes a time."""
+def test_values_that_collide_after_conversion_raise_unique_error(durable):
+    """Two strings denote the same instant, in a unique field whose type becomes TIME."""
     people = durable.open().create_collection("people")
     people.put_many(
         [("a", {"t": "2020-01-01T00:00:00Z"}), ("b", {"t": "2020-01-01T01:00:00+01:00"})]
     )
-    with pytest.raises(UniqueError, match="the new schema holds, but"):
+    with pytest.raises(UniqueError, match="The new schema is in effect, but"):
         people.evolve(Schema().add_field("t", "time", unique=True))
     people = durable.reopen()["people"]
     people.delete("b")

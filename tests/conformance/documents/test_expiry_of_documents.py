@@ -1,4 +1,4 @@
-"""TTL: an expired document is never returned by any call, and its memory comes back by itself."""
+"""TTL: no call returns an expired document, and its memory is reclaimed automatically."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SHORT = 0.02  # seconds
 
 
 @pytest.mark.parametrize("ttl", [1000, timedelta(seconds=1000)], ids=repr)
-def test_expires_is_told(ttl, users):
+def test_expires_reports_the_expiry_time(ttl, users):
     users.insert("a", {}, ttl=ttl)
     users.insert("b", {})
     doc = users["a"]
@@ -59,17 +59,17 @@ CALLS = {
     "name",
     cases(CALLS, atomic=["pop", "cas expects absent", "cas expects fields", "cas expects version"]),
 )
-def test_an_expired_document_is_absent_for(name, users):
+def test_expired_document_is_treated_as_absent(name, users):
     users.insert("b", {"n": 2})
     users.insert("a", {"n": 1}, ttl=SHORT)
     doc = users.get("a")
-    if doc is not None:  # the machine was quick
+    if doc is not None:  # it has not expired yet
         eventually(lambda: datetime.now(timezone.utc) > doc.expires)
     assert CALLS[name](users)
 
 
 @pytest.mark.parametrize("verb", ["update", "replace", "[]", "del", "operators"])
-def test_an_expired_document_is_not_found_by(verb, users):
+def test_expired_document_raises_not_found(verb, users):
     calls = {
         "update": lambda: users.update("a", {"n": 2}),
         "replace": lambda: users.replace("a", {"n": 2}),
@@ -83,8 +83,8 @@ def test_an_expired_document_is_not_found_by(verb, users):
         calls[verb]()
 
 
-def test_every_call_turns_at_the_same_instant(users):
-    """Whatever call begins after the instant sees nothing, also when the document was just read."""
+def test_all_reads_observe_expiry_at_the_same_instant(users):
+    """No call that starts after the expiry sees the document, even if it was just read."""
     for turn in range(20):
         id = f"t{turn}"
         users.insert(id, {"n": turn}, ttl=SHORT)
@@ -100,7 +100,7 @@ def test_every_call_turns_at_the_same_instant(users):
         assert not after_expiry(doc.expires, looks[turn % 4])
 
 
-def test_a_scan_that_began_before(users):
+def test_open_scan_skips_documents_that_expire(users):
     users.put_many(((f"u{n:04}", {}) for n in range(1000)), ttl=0.5)
     scan = users.scan()
     first = next(scan, None)
@@ -111,7 +111,7 @@ def test_a_scan_that_began_before(users):
     assert len(rest) < 999  # at most what was read ahead
 
 
-def test_it_holds_across_a_reopen(durable):
+def test_expiry_survives_a_reopen(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.insert("short", {"n": 1}, ttl=0.2)
@@ -130,7 +130,7 @@ def test_it_holds_across_a_reopen(durable):
     assert durable.reopen()["users"]["short"].fields == {"again": True}
 
 
-def test_expired_while_closed(durable):
+def test_documents_expire_while_the_database_is_closed(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.put_many(((f"u{n}", {}) for n in range(500)), ttl=0.05)
@@ -143,7 +143,7 @@ def test_expired_while_closed(durable):
     eventually(lambda: db.stats().documents == 1)
 
 
-def test_a_put_clears_it_and_an_update_keeps_it(users):
+def test_put_clears_the_expiry_and_update_keeps_it(users):
     users.insert("a", {"n": 1}, ttl=1000)
     expires = users["a"].expires
     users.update("a", {"n": 2})
@@ -157,7 +157,7 @@ def test_a_put_clears_it_and_an_update_keeps_it(users):
     assert users["a"].expires is None
 
 
-def test_a_document_that_was_renewed_stays(users):
+def test_renewed_document_outlives_its_first_ttl(users):
     users.insert("a", {"n": 1}, ttl=0.05)
     first = datetime.now(timezone.utc) + timedelta(seconds=0.05)
     users.put("a", {"n": 2}, ttl=10_000)
@@ -173,7 +173,7 @@ def test_a_document_that_was_renewed_stays(users):
     [0, -1, -0.5, float("nan"), float("inf"), float("-inf"), 1e300, 10**400],
     ids=lambda v: str(v)[:9],
 )
-def test_times_that_may_not_be(ttl, users):
+def test_out_of_range_ttl_is_rejected(ttl, users):
     users.insert("a", {"n": 1})
     calls = {
         "insert": lambda: users.insert("b", {}, ttl=ttl),
@@ -195,21 +195,21 @@ def test_times_that_may_not_be(ttl, users):
 
 
 @pytest.mark.parametrize("ttl", ["5", [], True], ids=repr)
-def test_ttl_of_a_wrong_type(ttl, users):
+def test_ttl_of_a_wrong_type_is_rejected(ttl, users):
     with pytest.raises((TypeError, ValueError), match="ttl"):
         users.insert("b", {}, ttl=ttl)
     assert len(users) == 0
 
 
 @pytest.mark.parametrize("ttl", [1, 1.5, 0.001, 86400 * 365 * 50, 1e-9])
-def test_times_that_may_be(ttl, users):
+def test_valid_ttl_is_accepted(ttl, users):
     assert users.insert("b", {}, ttl=ttl) == 1
     if ttl >= 1:
         assert users["b"].expires is not None
 
 
 @pytest.mark.needs("atomic")
-def test_through_the_database_and_batches(db, users):
+def test_ttl_in_database_methods_and_transactions(db, users):
     db.insert("users", "a", {}, ttl=1000)
     db.compare_and_swap("users", CASRequest(key="b", value={}, ttl=1000))
     with db.transaction() as tx:
@@ -218,5 +218,5 @@ def test_through_the_database_and_batches(db, users):
     assert [users[id].expires is None for id in "abcd"] == [False, False, False, True]
 
 
-def test_the_ttl_of_no_documents_is_not_checked(users):
+def test_ttl_of_an_empty_bulk_write_is_not_validated(users):
     assert users.put_many([], ttl=-1) == users.insert_many(iter([]), ttl="soon") == 0

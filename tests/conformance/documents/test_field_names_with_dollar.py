@@ -1,4 +1,4 @@
-"""A field of a document may not begin with $: operators given to the wrong verb are never stored."""
+"""A top-level field name cannot start with $, so operators passed by mistake are never stored."""
 
 from __future__ import annotations
 
@@ -48,16 +48,16 @@ WRITES = {
         ],
     ),
 )
-def test_refused(name, db, users):
-    users.insert("a", {"n": 1, "deep": {"$inc": 1}})  # further in it is a name like others
-    with pytest.raises(SchemaError, match=r"\$inc: .*may not begin with \$"):
+def test_top_level_dollar_field_is_rejected(name, db, users):
+    users.insert("a", {"n": 1, "deep": {"$inc": 1}})  # allowed in a nested object
+    with pytest.raises(SchemaError, match=r"must not start with \$, got '\$inc'"):
         WRITES[name](db, users)
     assert list(users) == ["a"]
     assert (users["a"].version, users["a"].fields) == (1, {"n": 1, "deep": {"$inc": 1}})
 
 
 @pytest.mark.needs("atomic")
-def test_further_in_it_is_a_name_like_others(users):
+def test_nested_dollar_field_is_allowed(users):
     fields = {"deep": {"$inc": 1, "n": [{"$": 2}]}, "": 0, "a$": 1}
     users.insert("a", fields)
     assert users["a"].fields == fields

@@ -1,5 +1,5 @@
-"""Values that programs bring from elsewhere: numbers of numpy, instances of classes, what pandas has
-for nothing, and whatever a `default` makes of the rest."""
+"""Values of other libraries: numpy scalars, class instances, pandas' missing-value markers, and
+values converted by `default`."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def numbers(db):
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize("indexed", cases([False, True], explain=[True]))
-def test_a_query_by_what_a_column_gave(numbers, indexed):
+def test_filters_accept_numpy_scalars(numbers, indexed):
     if indexed:
         for name in ("n", "half", "at", "even"):
             numbers.create_index(name)
@@ -88,7 +88,7 @@ def test_a_query_by_what_a_column_gave(numbers, indexed):
 
 
 @pytest.mark.needs("atomic", "queries_in_transactions")
-def test_arguments_that_are_numbers(db, numbers):
+def test_numeric_arguments_accept_numpy_scalars(db, numbers):
     two = numpy.int64(2)
     found = numbers.find({}, "n", limit=two, offset=two)
     assert [each["n"] for each in found] == [2, 3]
@@ -120,7 +120,7 @@ def test_arguments_that_are_numbers(db, numbers):
 
 
 @pytest.mark.needs("atomic", "search", "sequence_numbers", "watch")
-def test_numbers_of_schemas_searches_and_comparisons(db):
+def test_schemas_search_and_transact_accept_numpy_scalars(db):
     two = numpy.int64(2)
     schema = Schema("texts").add_field("text", FieldType.STRING, fulltext=True)
     texts = db.create_collection("texts", schema.add_field("n", FieldType.INT, default=two))
@@ -132,7 +132,7 @@ def test_numbers_of_schemas_searches_and_comparisons(db):
         assert changes.next(timeout=10).id == "new"
 
 
-def test_settings_take_numbers_of_numpy():
+def test_config_accepts_numpy_scalars():
     config = Config(sync_writes=numpy.bool_(False), max_memory=numpy.int64(10**6))
     assert config.sync_writes is False and config.max_memory == 10**6
 
@@ -141,7 +141,7 @@ def test_settings_take_numbers_of_numpy():
 @pytest.mark.parametrize(
     "ttl", [timedelta(hours=1), numpy.int64(3600), numpy.float64(3600.0), pandas.Timedelta(hours=1)]
 )
-def test_a_time_to_live(db, users, ttl):
+def test_ttl_accepts_numpy_and_pandas_values(db, users, ttl):
     users.put("a", {}, ttl=ttl)
     users.add({}, ttl=ttl)
     users.put_many([("b", {})], ttl=ttl)
@@ -160,7 +160,7 @@ def test_a_time_to_live(db, users, ttl):
 
 
 @pytest.mark.needs("atomic")
-def test_instances_of_dataclasses(db, users):
+def test_dataclass_instances_are_stored_as_dicts(db, users):
     users.insert("a", ADA)
     users.put("b", ADA)
     users["c"] = ADA
@@ -182,11 +182,11 @@ def test_instances_of_dataclasses(db, users):
         assert users[id].fields == STORED, id
     assert users["f"].fields == {"owner": STORED, "all": [STORED]}
     assert users.count({"address": Address("Oslo", 150)}) == 7
-    with pytest.raises(SchemaError, match="'type'"):
+    with pytest.raises(SchemaError, match="fields must be a dict or another Mapping, got type"):
         users.put("z", User)
 
 
-def test_models_and_structs(users):
+def test_pydantic_models_and_msgspec_structs_are_stored_as_dicts(users):
     pydantic = pytest.importorskip("pydantic")
     msgspec = pytest.importorskip("msgspec")
 
@@ -212,14 +212,16 @@ def test_models_and_structs(users):
     [pandas.NaT, pandas.NA, numpy.datetime64("NaT", "ns"), numpy.ma.masked],
     ids=["NaT", "NA", "datetime64", "masked"],
 )
-def test_what_stands_for_nothing_gets_advice(users, nothing):
-    with pytest.raises(SchemaError, match=r"deep\.list\[1\]: .* stands for no value: store None"):
+def test_missing_value_marker_is_rejected_with_a_remedy(users, nothing):
+    with pytest.raises(
+        SchemaError, match=r"deep\.list\[1\]: the missing value .* is not supported. Use None"
+    ):
         users.put("a", {"deep": {"list": [1, nothing]}})
-    with pytest.raises(QueryError, match="store None"):
+    with pytest.raises(QueryError, match="is not supported. Use None"):
         users.find({"a": nothing})
 
 
-def test_default_is_asked_for_times_that_are_none(scratch):
+def test_default_hook_converts_missing_value_markers(scratch):
     db = scratch.open(default=lambda value: None)
     db.create_collection("c").put("a", {"at": pandas.NaT, "n": pandas.NA})
     assert db["c"]["a"].fields == {"at": None, "n": None}
@@ -229,7 +231,7 @@ class Colour(enum.Enum):
     RED = "red"
 
 
-def test_what_is_in_itself_or_large_is_refused_soon(users):
+def test_circular_or_exponentially_large_value_is_rejected(users):
     inside = [numpy.int64(1)]
     inside.append(inside)
     with pytest.raises(SchemaError):
@@ -241,7 +243,7 @@ def test_what_is_in_itself_or_large_is_refused_soon(users):
         users.put("a", {"x": many})
 
 
-def test_a_choice_is_stored_as_its_value(scratch):
+def test_enum_is_stored_as_its_value(scratch):
     db = scratch.open()
     things = db.create_collection("things")
     things.put("a", {"colour": Colour.RED, "all": [Colour.RED]})

@@ -53,7 +53,7 @@ def test_every_kind_of_write_keeps_the_ids_in_order(db):
     assert [doc.id for doc in users.scan(reverse=True)] == sorted(model, reverse=True)
 
 
-def test_a_batch_that_deletes_and_brings_the_same_ids_again(db):
+def test_batch_that_deletes_and_reinserts_ids_keeps_the_order(db):
     users = begin(db, 100)
 
     def put(id):
@@ -80,7 +80,7 @@ def test_a_batch_that_deletes_and_brings_the_same_ids_again(db):
     assert ids_of(users) == sorted(expected)
 
 
-def test_a_scan_meets_what_comes_ahead_of_it_and_nothing_twice(db):
+def test_scan_sees_writes_ahead_of_it_and_yields_each_id_once(db):
     users = begin(db, 1000)
     scan = users.scan()
     seen = [doc.id for doc in islice(scan, 500)]
@@ -132,7 +132,7 @@ def test_ranges_and_limits(db):
                 assert [doc.id for doc in found] == given[:limit]
 
 
-def test_the_expired_are_passed_over(db):
+def test_scan_skips_expired_documents(db):
     users = begin(db, 100)
     users.put_many([(f"e{n:03}", {}) for n in range(300)], ttl=1e-6)
     assert [doc.id for doc in users.scan(limit=3)] == ["u00000", "u00001", "u00002"]
@@ -140,8 +140,8 @@ def test_the_expired_are_passed_over(db):
     assert len(list(users)) == 100
 
 
-def test_building_beside_writers(db):
-    """Whatever was there throughout is given once, and whatever writers did is known after."""
+def test_id_order_is_built_correctly_during_concurrent_writes(db):
+    """The scan yields each unchanged id once, and a later scan sees all concurrent writes."""
     users = db.create_collection("users")
     stay = {f"k{n:05}" for n in range(0, 40_000, 4)}
     model = stay | {f"k{n:05}" for n in range(1, 40_000, 4)}

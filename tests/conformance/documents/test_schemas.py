@@ -1,4 +1,4 @@
-"""Collections under a schema: every way to write, defaults, reopening, creating."""
+"""Collections with a schema: validation on every write path, defaults and creation."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def people(db):
     return people
 
 
-# Each gives the fields to another way of writing a whole document to id "new" or "ann".
-WHOLE = {
+# Each entry writes a full document to the id "new" or "ann" through a different method.
+FULL_WRITES = {
     "insert": lambda db, fields: db["people"].insert("new", fields),
     "insert a Document": lambda db, fields: db["people"].insert(Document("new", fields)),
     "insert any Mapping": lambda db, fields: db["people"].insert("new", MappingProxyType(fields)),
@@ -85,7 +85,7 @@ WHOLE = {
     ),
 }
 # And these change some fields of "ann".
-PART = {
+PARTIAL_UPDATES = {
     "update": lambda db, fields: db["people"].update("ann", fields),
     "$set": lambda db, fields: db["people"].update("ann", {"$set": fields}),
     "compare_and_swap": lambda db, fields: db["people"].compare_and_swap(
@@ -123,7 +123,7 @@ def written(people, id):
 @pytest.mark.parametrize(
     "way",
     cases(
-        WHOLE,
+        FULL_WRITES,
         atomic=[
             "compare_and_swap",
             "CASRequest",
@@ -136,17 +136,19 @@ def written(people, id):
         ],
     ),
 )
-def test_whole_documents_are_checked_and_filled(db, people, way):
+def test_full_writes_are_validated_and_get_defaults(db, people, way):
     before = contents(people)
     for fields, why in [
-        ({"age": 1}, "field 'name' is required and wants STRING, but is missing"),
-        ({"name": None}, "field 'name' is required and wants STRING, not None"),
-        ({"name": "x", "age": "1"}, "field 'age' wants INT, not str"),
+        ({"age": 1}, "field 'name' of type STRING is required but missing"),
+        ({"name": None}, "field 'name' is required and must be STRING, got None"),
+        ({"name": "x", "age": "1"}, "field 'age' must be INT, got str"),
     ]:
         with pytest.raises(SchemaError, match=f"collection 'people', document '.*': {why}"):
-            WHOLE[way](db, fields)
+            FULL_WRITES[way](db, fields)
         assert contents(people) == before
-    WHOLE[way](db, {"name": "x", "height": 2, "since": "2026-01-31T13:00:00+01:00", "more": 1})
+    FULL_WRITES[way](
+        db, {"name": "x", "height": 2, "since": "2026-01-31T13:00:00+01:00", "more": 1}
+    )
     id = "ann" if people["ann"].fields != ANN else "new"
     if way == "many":
         id = "n900"
@@ -157,20 +159,25 @@ def test_whole_documents_are_checked_and_filled(db, people, way):
 
 @pytest.mark.parametrize(
     "way",
-    cases(PART, atomic=["compare_and_swap", "by version", "transaction", "swap in a transaction"]),
+    cases(
+        PARTIAL_UPDATES,
+        atomic=["compare_and_swap", "by version", "transaction", "swap in a transaction"],
+    ),
 )
-def test_parts_are_checked_and_not_filled(db, people, way):
+def test_partial_updates_are_validated_and_get_no_defaults(db, people, way):
     people.evolve(Schema.from_dict(SCHEMA.to_dict()).add_field("late", "int"))
     before = contents(people)
     for fields, why in [
-        ({"name": None}, "field 'name' is required and wants STRING, not None"),
-        ({"age": True}, "field 'age' wants INT, not bool"),
-        ({"since": "noon"}, "field 'since' wants TIME, not str that is no RFC 3339"),
+        ({"name": None}, "field 'name' is required and must be STRING, got None"),
+        ({"age": True}, "field 'age' must be INT, got bool"),
+        ({"since": "noon"}, "field 'since' must be TIME, got a string that is not an RFC 3339"),
     ]:
         with pytest.raises(SchemaError, match=f"collection 'people', document 'ann': {why}"):
-            PART[way](db, fields)
+            PARTIAL_UPDATES[way](db, fields)
         assert contents(people) == before
-    PART[way](db, {"age": 31.0, "height": 1, "since": "2026-01-31T12:00:00Z", "more": 1.0})
+    PARTIAL_UPDATES[way](
+        db, {"age": 31.0, "height": 1, "since": "2026-01-31T12:00:00Z", "more": 1.0}
+    )
     assert people["ann"].fields == {
         "name": "Ann",
         "age": 31,
@@ -182,7 +189,7 @@ def test_parts_are_checked_and_not_filled(db, people, way):
 
 
 @pytest.mark.needs("atomic")
-def test_a_swap_gives_what_is_stored(db, people):
+def test_compare_and_swap_returns_the_converted_document(db, people):
     assert people.compare_and_swap("new", None, {"name": "x", "height": 1}).current_value == {
         "name": "x",
         "height": 1.0,
@@ -201,27 +208,25 @@ def test_a_swap_gives_what_is_stored(db, people):
         assert tx.get("people", "put").fields == {"name": "y", "height": 3.0, "age": 0}
 
 
-def test_what_an_operator_takes_away(people):
-    with pytest.raises(
-        SchemaError, match="field 'name' is required and wants STRING, but is missing"
-    ):
+def test_results_of_update_operators_are_validated(people):
+    with pytest.raises(SchemaError, match="field 'name' of type STRING is required but missing"):
         people.update("ann", {"$unset": {"name": 1}})
-    with pytest.raises(SchemaError, match="field 'name' is required"):
+    with pytest.raises(SchemaError, match="field 'name' of type STRING is required but missing"):
         people.update("ann", {"$rename": {"name": "title"}})
-    with pytest.raises(SchemaError, match="field 'age' wants INT, not float that"):
+    with pytest.raises(
+        SchemaError, match="field 'age' must be INT, got a float that is not a 64-bit integer"
+    ):
         people.update("ann", {"$inc": {"age": 0.5}})
-    with pytest.raises(SchemaError, match="field 'age' wants INT, not dict"):
+    with pytest.raises(SchemaError, match="field 'age' must be INT, got dict"):
         people.update("ann", {"$set": {"age": {"years": 1}}})
     people.update("ann", {"$unset": {"age": 1}})
-    assert people["ann"].fields == {
-        "name": "Ann"
-    }  # a default is for documents that are given whole
+    assert people["ann"].fields == {"name": "Ann"}  # defaults apply only to full writes
     people.update("ann", {"$inc": {"age": 2.0}})
     assert people["ann"].fields == {"name": "Ann", "age": 2}
     assert type(people["ann"]["age"]) is int
 
 
-def test_a_refused_batch_writes_nothing_anywhere(db, people):
+def test_invalid_batch_writes_to_no_collection(db, people):
     others = db.create_collection("others")
     with pytest.raises(SchemaError, match="collection 'people', document 'c'"):
         db.batch(
@@ -245,38 +250,40 @@ def test_several_writes_of_one_document_in_a_batch(db, people):
     assert people["a"].fields == {"name": "a", "height": 1.0, "age": 2, "since": NOON}
 
 
-def test_none_fits_what_is_not_required(people):
+def test_optional_field_accepts_none(people):
     people.put("ann", {"name": "Ann", "age": None, "height": None, "since": None})
     assert people["ann"].fields == {"name": "Ann", "age": None, "height": None, "since": None}
 
 
-def test_strict(db):
+def test_strict_schema_rejects_unknown_fields(db):
     people = db.create_collection("people", Schema(strict=True).add_field("a", "int"))
     with pytest.raises(
         SchemaError,
-        match="document 'x': field 'b' is not in the schema, which is strict; its value is of type list",
+        match=r"document 'x': field 'b' \(list\) is not declared in the strict schema",
     ):
         people.put("x", {"a": 1, "b": []})
-    with pytest.raises(SchemaError, match="field 'b' is not in the schema"):
+    with pytest.raises(SchemaError, match="field 'b' .* is not declared in the strict schema"):
         people.put_many([("y", {}), ("x", {"b": 1})])
     people.put("x", {"a": 1})
-    with pytest.raises(SchemaError, match="field 'b' is not in the schema"):
+    with pytest.raises(SchemaError, match="field 'b' .* is not declared in the strict schema"):
         people.update("x", {"b": None})
     assert contents(people) == {"x": (1, {"a": 1})}
 
 
-def test_creating(db):
+def test_create_collection_with_a_schema(db):
     people = db.create_collection("people", SCHEMA.to_dict())
     assert people.schema == SCHEMA and db["people"].schema == SCHEMA
     assert db.create_collection("people", SCHEMA, if_not_exists=True) is people
     assert db.create_collection("people", if_not_exists=True) is people
-    with pytest.raises(SchemaError, match="'people' has another schema; evolve changes it"):
+    with pytest.raises(
+        SchemaError, match="'people' already exists with a different schema. Use evolve"
+    ):
         db.create_collection("people", Schema(), if_not_exists=True)
     with pytest.raises(DuplicateKeyError):
         db.create_collection("people", SCHEMA)
     with pytest.raises(SchemaError, match="unknown type"):
         db.create_collection("others", {"fields": {"a": "number"}})
-    with pytest.raises(SchemaError, match="made of a dict, not str"):
+    with pytest.raises(SchemaError, match="must be a Schema or a dict, got str"):
         db.create_collection("others", "name")
     assert db.list_collections() == ["people"]
     assert db.create_collection("others").schema is None
@@ -284,7 +291,7 @@ def test_creating(db):
     db.create_collection("people").put("x", {"name": 1})
 
 
-def test_a_schema_given_is_a_schema_kept(db):
+def test_collection_copies_its_schema(db):
     schema = Schema().add_field("a", "int")
     people = db.create_collection("people", schema)
     schema.add_field("b", "int", required=True)
@@ -293,7 +300,7 @@ def test_a_schema_given_is_a_schema_kept(db):
     assert list(people.schema.fields) == ["a"]
 
 
-def test_names_are_cut_only_inside_the_message(db):
+def test_error_message_keeps_long_names_and_the_cause(db):
     long = "n" * 1000
     people = db.create_collection("c" * 255, Schema().add_field(long, "int"))
     with pytest.raises(SchemaError) as caught:
@@ -303,7 +310,7 @@ def test_names_are_cut_only_inside_the_message(db):
         "c" * 255 in text
         and "i" * 1024 in text
         and "n" * 200 in text
-        and "wants INT, not str" in text
+        and "must be INT, got str" in text
     )
 
 
@@ -326,7 +333,7 @@ def test_names_are_cut_only_inside_the_message(db):
         max_size=12,
     )
 )
-def test_against_a_model(db, writes):
+def test_validation_agrees_with_a_model(db, writes):
     """put and update against a dict and a checker that knows this one schema."""
     model = {}
     people = emptied(db, "people", SCHEMA)

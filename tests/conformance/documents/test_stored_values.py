@@ -1,4 +1,4 @@
-"""Every kind of value: exactly back from memory and from disk, and what may not be stored."""
+"""Every supported value round-trips through memory and disk; other values are rejected."""
 
 from __future__ import annotations
 
@@ -89,8 +89,8 @@ def test_round_trip_through_a_reopen(durable):
         assert same(users[name].fields, {"value": value, name: [value]}), name
 
 
-def test_texts_and_documents_of_every_length(durable):
-    """Short ones are copied by other means than long ones; so are small and large operations."""
+def test_strings_and_documents_of_every_length_round_trip(durable):
+    """Short and long strings use different copy paths, as do small and large operations."""
     users = durable.open().create_collection("users")
     letters = "".join(chr(33 + n % 94) for n in range(600))
     for length in range(600):
@@ -103,7 +103,7 @@ def test_texts_and_documents_of_every_length(durable):
         users = durable.reopen()["users"]
 
 
-def test_types_stay_what_they_were(users):
+def test_types_are_preserved(users):
     users.put("a", {"int": 1, "float": 1.0, "bool": True, "text": "1", "bytes": b"1"})
     assert {name: type(value) for name, value in users["a"].items()} == {
         "int": int,
@@ -126,7 +126,7 @@ def test_mappings_come_back_as_dicts(users):
 
 @functools.lru_cache
 def made_documents():
-    """Many made documents, id -> fields."""
+    """Generated documents, id -> fields."""
     made = {}
 
     @settings(max_examples=150)
@@ -138,8 +138,8 @@ def made_documents():
     return made
 
 
-def test_any_document_in_one_database(durable):
-    """Names are shared by a collection, and kept across a reopen."""
+def test_arbitrary_documents_round_trip_in_one_collection(durable):
+    """A collection has one name dictionary, which survives a reopen."""
     expected = made_documents()
     users = durable.open().create_collection("users")
     for id, fields in expected.items():
@@ -162,7 +162,7 @@ def nested(depth, leaf=1):
     return leaf
 
 
-def test_nesting_has_a_limit_that_is_an_error(users):
+def test_excessive_nesting_is_rejected(users):
     users.put("a", {"n": nested(100)})
     assert users["a"].fields == {"n": nested(100)}
     for depth in (200, 5000, 100_000):
@@ -171,7 +171,7 @@ def test_nesting_has_a_limit_that_is_an_error(users):
     assert "b" not in users
 
 
-def test_a_list_that_holds_itself(users):
+def test_circular_list_is_rejected(users):
     endless = []
     endless.append(endless)
     with pytest.raises(SchemaError):
@@ -200,7 +200,7 @@ WRONG = [
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize(("fields", "named"), WRONG, ids=lambda value: ascii(value)[:40])
-def test_wrong_values_name_their_place(fields, named, users):
+def test_error_for_an_invalid_value_includes_its_path(fields, named, users):
     users.put("a", {"kept": 1})
     calls = {
         "insert": lambda: users.insert("b", fields),
@@ -220,7 +220,7 @@ def test_wrong_values_name_their_place(fields, named, users):
     assert users["a"].version == 1
 
 
-def test_a_wrong_name(users):
+def test_field_name_with_a_surrogate_is_rejected(users):
     with pytest.raises(SchemaError):
         users.put("a", {"\ud800": 1})
     with pytest.raises(ValueError, match="a"):
@@ -232,7 +232,7 @@ LARGEST = (16 << 20) - 7  # one field: its count, number and tag take a byte eac
 
 
 @pytest.mark.needs("large_writes")
-def test_the_largest_document(durable):
+def test_document_size_limit(durable):
     users = durable.open().create_collection("users")
     payload = bytes(range(256)) * (LARGEST // 256 + 1)
     users.put("a", {"x": payload[:LARGEST]})
@@ -251,8 +251,8 @@ def test_the_largest_document(durable):
 
 
 @pytest.mark.needs("atomic")
-def test_more_names_than_a_collection_numbers(durable):
-    """Past 65,535 distinct names a record carries its names itself."""
+def test_more_field_names_than_the_name_dictionary_holds(durable):
+    """Beyond 65,535 distinct field names, a record stores its names inline."""
     users = durable.open().create_collection("users")
     for part in range(7):
         users.put(f"p{part}", {f"name {part} {n}": n for n in range(10_000)})
@@ -277,8 +277,8 @@ TWICE = datetime(2023, 10, 29, 2, 30, tzinfo=BERLIN)  # 00:30 UTC, and with fold
 
 
 @pytest.mark.needs("atomic")
-def test_a_time_that_a_zone_has_twice(db):
-    """Python takes both for equal, and a plan kept for one was used for the other."""
+def test_ambiguous_local_times_are_distinguished_by_fold(db):
+    """Python compares the two as equal, so a plan cached for one was used for the other."""
     users = db.create_collection("users")
     users.create_index("k")
     users.put_many((f"u{fold}", {"k": 1, "at": TWICE.replace(fold=fold)}) for fold in (0, 1))
@@ -299,7 +299,7 @@ FAR = [
 
 @pytest.mark.needs("unique_indexes")
 @pytest.mark.parametrize("far", FAR)
-def test_times_whose_instant_has_no_year(far, users):
+def test_datetimes_outside_the_utc_year_range(far, users):
     """In UTC they are before year 1 or after 9999."""
     users.create_index("t", unique=True)
     users.put("x", {"t": far})
@@ -309,12 +309,12 @@ def test_times_whose_instant_has_no_year(far, users):
     assert far in list(users.column("t"))
 
 
-def test_a_field_that_two_keys_name(users):
+def test_duplicate_field_name_is_rejected(users):
     class Name(str):
         __hash__ = lambda self: hash(self.lower() + "~")  # noqa: E731
         __eq__ = lambda self, other: self.lower() == other.lower()  # noqa: E731
 
-    with pytest.raises(SchemaError, match="a field twice"):
+    with pytest.raises(SchemaError, match="has a duplicate field"):
         users.put("x", {Name("Size"): 1, "Size": 2})
 
 

@@ -1,4 +1,5 @@
-"""Arguments of a wrong type: the error of the interface, saying what and where; nothing is changed."""
+"""An argument of the wrong type raises the documented error, names the argument and changes
+nothing."""
 
 from __future__ import annotations
 
@@ -11,38 +12,54 @@ from velocity import BatchOperation, Compare, Document, QueryError, SchemaError
 ITEM = [("a", {}), ("b", {"n": [{1}]}), ("c", {})]
 
 COLLECTION_CALLS = {
-    "pairs that are none": (lambda c: c.insert_many(5), SchemaError, "insert_many.*pairs.*int"),
-    "one str for pairs": (lambda c: c.put_many("ab"), SchemaError, "put_many.*not one str"),
+    "pairs not iterable": (lambda c: c.insert_many(5), SchemaError, "insert_many.*pairs.*int"),
+    "one str for pairs": (lambda c: c.put_many("ab"), SchemaError, "put_many.*got a string"),
     "no ids to delete": (lambda c: c.delete_many(None), SchemaError, "delete_many.*ids.*None"),
     "no ids to get": (lambda c: c.get_many(5), SchemaError, "get_many.*ids.*int"),
-    "a bad item": (lambda c: c.put_many(ITEM), SchemaError, r"^item 1: .*'b': n\[0\]: .*'set'"),
+    "a bad item": (
+        lambda c: c.put_many(ITEM),
+        SchemaError,
+        r"^item 1: .*'b': n\[0\]: unsupported type set",
+    ),
     "no pair": (lambda c: c.insert_many([("a", {}), 5]), SchemaError, "^item 1: .*pair.*int"),
     "an item without id": (lambda c: c.put_many([(None, {})]), SchemaError, "item 0: .*NoneType"),
     "no id to delete": (lambda c: c.delete_many(["a", None]), SchemaError, "NoneType"),
     "no expected fields": (
         lambda c: c.compare_and_swap("x", expected=5, value={}),
         SchemaError,
-        "^expected must be .*'int'",
+        "^expected must be .*got int",
     ),
-    "no value": (lambda c: c.compare_and_swap("x", value=[1]), SchemaError, "^value .*'list'"),
-    "no request": (lambda c: c.compare_and_swap(5), SchemaError, "an id must be a str, not int"),
+    "no value": (
+        lambda c: c.compare_and_swap("x", value=[1]),
+        SchemaError,
+        "^value must be .*got list",
+    ),
+    "no request": (
+        lambda c: c.compare_and_swap(5),
+        SchemaError,
+        r"id must be a string, got 5 \(int\)",
+    ),
     "no fields of a document": (lambda c: Document("a", None), SchemaError, "fields.*NoneType"),
-    "fields that are text": (lambda c: Document("a", "text"), SchemaError, "fields.*'str'"),
+    "fields that are text": (
+        lambda c: Document("a", "text"),
+        SchemaError,
+        "fields must be .*got str",
+    ),
 }
 
 
 @pytest.mark.parametrize(
     "name", cases(COLLECTION_CALLS, atomic=["no expected fields", "no value", "no request"])
 )
-def test_of_a_collection(name, users):
-    call, error, says = COLLECTION_CALLS[name]
+def test_collection_rejects_wrong_argument_types(name, users):
+    call, error, message = COLLECTION_CALLS[name]
     users.put("x", {"n": 1})
-    with pytest.raises(error, match=says):
+    with pytest.raises(error, match=message):
         call(users)
     assert contents(users) == {"x": (1, {"n": 1})}
 
 
-def test_an_error_of_the_iterable_itself_is_left_alone(users):
+def test_error_raised_by_the_iterable_propagates_unchanged(users):
     def pairs():
         yield "a", {}
         raise SchemaError("mine")
@@ -53,9 +70,9 @@ def test_an_error_of_the_iterable_itself_is_left_alone(users):
 
 
 DATABASE_CALLS = {
-    "batch": (lambda db: db.batch(5), QueryError, "operations: .*int"),
-    "then": (lambda db: db.transact(then=5), QueryError, "operations: .*int"),
-    "compare": (lambda db: db.transact(compare=5), QueryError, "compare: .*int"),
+    "batch": (lambda db: db.batch(5), QueryError, "operations must be .*got int"),
+    "then": (lambda db: db.transact(then=5), QueryError, "operations must be .*got int"),
+    "compare": (lambda db: db.transact(compare=5), QueryError, "compare must be .*got int"),
     "version": (
         lambda db: db.transact([Compare("users", "x", version="1")]),
         QueryError,
@@ -71,33 +88,36 @@ DATABASE_CALLS = {
         QueryError,
         "compare 0: id .*list",
     ),
-    "collection": (lambda db: db.collection([]), SchemaError, "name must be a str, not list"),
-    "drop": (lambda db: db.drop_collection({}), SchemaError, "name must be a str, not dict"),
-    "get": (lambda db: db.get([], "x"), SchemaError, "name must be a str, not list"),
+    "collection": (lambda db: db.collection([]), SchemaError, "name must be a string, got list"),
+    "drop": (lambda db: db.drop_collection({}), SchemaError, "name must be a string, got dict"),
+    "get": (lambda db: db.get([], "x"), SchemaError, "name must be a string, got list"),
 }
 
 
 @pytest.mark.parametrize(
     "name", cases(DATABASE_CALLS, atomic=["then", "compare", "version", "exists", "id"])
 )
-def test_of_the_database(name, db, users):
-    call, error, says = DATABASE_CALLS[name]
-    with pytest.raises(error, match=says):
+def test_database_rejects_wrong_argument_types(name, db, users):
+    call, error, message = DATABASE_CALLS[name]
+    with pytest.raises(error, match=message):
         call(db)
 
 
 TRANSACTION_CALLS = {
-    "id": (lambda tx: tx.get("users", []), "an id must be a str, not list"),
-    "written id": (lambda tx: tx.put("users", {}, {}), "an id must be a str, not dict"),
-    "collection": (lambda tx: tx.get([], "x"), "name must be a str, not list"),
-    "counted collection": (lambda tx: tx.count([]), "name must be a str, not list"),
-    "scanned collection": (lambda tx: tx.scan([]), "name must be a str, not list"),
-    "ids": (lambda tx: tx.get_many("users", "xy"), "get_many .*ids, not str"),
-    "expected": (lambda tx: tx.compare_and_swap("users", "x", 5, {}), "^expected: .*int"),
-    "value": (lambda tx: tx.compare_and_swap("users", "x"), "^value: .*NoneType"),
+    "id": (lambda tx: tx.get("users", []), r"id must be a string, got \[\] \(list\)"),
+    "written id": (lambda tx: tx.put("users", {}, {}), r"id must be a string, got \{\} \(dict\)"),
+    "collection": (lambda tx: tx.get([], "x"), "name must be a string, got list"),
+    "counted collection": (lambda tx: tx.count([]), "name must be a string, got list"),
+    "scanned collection": (lambda tx: tx.scan([]), "name must be a string, got list"),
+    "ids": (lambda tx: tx.get_many("users", "xy"), "get_many .*ids, got str"),
+    "expected": (
+        lambda tx: tx.compare_and_swap("users", "x", 5, {}),
+        "^expected must be .*got int",
+    ),
+    "value": (lambda tx: tx.compare_and_swap("users", "x"), "^value must be .*got NoneType"),
     "version": (
         lambda tx: tx.compare_and_swap("users", "x", None, {}, "1"),
-        "expected_version must be an int, not str",
+        "expected_version must be an integer, got str",
     ),
 }
 
@@ -107,25 +127,25 @@ TRANSACTION_CALLS = {
     "name",
     cases(TRANSACTION_CALLS, queries_in_transactions=["counted collection", "scanned collection"]),
 )
-def test_of_a_transaction(name, db, users):
-    call, says = TRANSACTION_CALLS[name]
+def test_transaction_rejects_wrong_argument_types(name, db, users):
+    call, message = TRANSACTION_CALLS[name]
     with db.transaction() as tx:
         tx.put("users", "y", {})
-        with pytest.raises(SchemaError, match=says):
+        with pytest.raises(SchemaError, match=message):
             call(tx)
-    assert contents(users) == {"y": (1, {})}  # the transaction went on
+    assert contents(users) == {"y": (1, {})}  # the transaction still committed
 
 
 @pytest.mark.needs("atomic", "queries_in_transactions")
-def test_a_limit_beyond_all_documents(db, users):
+def test_scan_accepts_a_huge_limit(db, users):
     users.put_many((f"u{n}", {}) for n in range(3))
     assert len(list(users.scan(limit=10**30))) == 3
     with db.transaction() as tx:
         assert len(list(tx.scan("users", limit=10**30))) == 3
 
 
-def test_operations_that_are_no_operations(db):
-    with pytest.raises(QueryError, match="operation 0: wants a BatchOperation, not tuple"):
+def test_batch_rejects_items_that_are_not_operations(db):
+    with pytest.raises(QueryError, match="operation 0: expected a BatchOperation, got tuple"):
         db.batch([("put", "users", "a", {})])
     assert db.batch(iter([])) == []
     assert db.batch([BatchOperation("delete", "users", "a")][:0]) == []

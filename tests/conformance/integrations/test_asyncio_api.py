@@ -19,7 +19,7 @@ from velocity import (
 
 
 @pytest.mark.needs("atomic")
-def test_every_document_verb(store):
+def test_every_document_method(store):
     async def main():
         async with store.open_async() as db:
             users = await db.create_collection("users")
@@ -113,7 +113,7 @@ def test_transactions(store):
     run_async(main())
 
 
-def test_after_close(store):
+def test_calls_raise_after_close(store):
     async def main():
         db = await store.open_async()
         users = await db.create_collection("users")
@@ -138,7 +138,7 @@ def test_after_close(store):
 
 
 @pytest.mark.needs("atomic")
-def test_many_tasks_at_once(store):
+def test_concurrent_tasks_lose_no_update(store):
     async def main():
         async with store.open_async() as db:
             users = await db.create_collection("users")
@@ -162,7 +162,7 @@ def test_many_tasks_at_once(store):
     run_async(main())
 
 
-def test_closing_with_calls_under_way(store):
+def test_close_with_calls_in_flight(store):
     async def main():
         db = await store.open_async()
         users = await db.create_collection("users")

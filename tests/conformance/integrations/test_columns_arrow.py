@@ -55,7 +55,7 @@ def test_fields_and_filter(users):
     assert users.to_arrow(("nothing",)).to_pydict()["nothing"] == [None, None]
 
 
-def test_nothing_there(scratch):
+def test_empty_collection_and_empty_document(scratch):
     db = scratch.open()
     users = db.create_collection("users")
     table = db.to_arrow("users")
@@ -81,7 +81,7 @@ def test_nulls_at_the_ends_and_in_the_middle_of_every_type(scratch):
             assert row[name] == (value if int(id[1:]) % (at + 2) else None)
 
 
-def test_values_that_do_not_go_together(users):
+def test_column_of_incompatible_types_is_rejected(users):
     users.insert("carl", {"age": "old"})
     with pytest.raises(velocity.QueryError, match="'age'"):
         users.to_arrow()
@@ -94,16 +94,16 @@ AT = datetime(2024, 2, 29, tzinfo=UTC)
 @pytest.mark.parametrize(
     "mixed", [[AT, 5], [AT, 1e300], [b"a", "b"], [[b"a"], ["b"]], [{"x": [AT]}, {"x": [5]}]]
 )
-def test_no_value_becomes_another_to_fit(mixed, scratch):
+def test_mixed_values_are_not_coerced(mixed, scratch):
     db = scratch.open()
     c = db.create_collection("c")
     c.put_many((f"d{n}", {"v": value}) for n, value in enumerate(mixed))
-    with pytest.raises(velocity.QueryError, match="'v': its values do not go together"):
+    with pytest.raises(velocity.QueryError, match="field 'v' to one Arrow type"):
         c.to_arrow()
 
 
 @pytest.mark.parametrize("fields", ["name", 5, [5], ["a..b"], ["n", "n"], ["_id", "_id"]])
-def test_bad_fields(users, fields):
+def test_invalid_fields_are_rejected(users, fields):
     with pytest.raises(velocity.QueryError, match="fields|path"):
         users.to_arrow(fields)
 
@@ -115,7 +115,7 @@ def test_stream(users):
     assert reader.read_all().num_rows == 2
 
 
-def test_more_fields_than_a_table_has(scratch):
+def test_too_many_columns_are_rejected(scratch):
     db = scratch.open()
     users = db.create_collection("users")
     users.insert("a", {f"f{number}": 1 for number in range(10_001)})
@@ -124,7 +124,7 @@ def test_more_fields_than_a_table_has(scratch):
     assert users.to_arrow(["f1", "f10000"]).to_pylist() == [{"_id": "a", "f1": 1, "f10000": 1}]
 
 
-def test_fields_are_left_out(db):
+def test_fields_can_be_excluded(db):
     some = db.create_collection("some")
     some.put_many([("x", {"a": 1, "b": 2}), ("y", {"a": "no number", "b": 2})])
     assert (
@@ -133,9 +133,11 @@ def test_fields_are_left_out(db):
     assert some.to_arrow(iter(["-a"]), {"_id": "x"}).to_pylist() == [{"_id": "x", "b": 2}]
     assert some.to_arrow({"b": 1, "_id": 0}).to_pylist() == [{"b": 2}] * 2
     for wrong in (["-a", "b"], ["-a.b"], {"c": "$b"}):
-        with pytest.raises(velocity.QueryError, match="fields: "):
+        with pytest.raises(
+            velocity.QueryError, match="^fields (cannot mix|can exclude only|must map)"
+        ):
             some.to_arrow(wrong)
-    with pytest.raises(velocity.QueryError, match="of one path"):
+    with pytest.raises(velocity.QueryError, match="cannot exclude a field, got '-a'"):
         some.column("-a")
     some.update("x", {"-a": 3})
     assert some.to_arrow(["-a", "b"]).column_names == ["_id", "-a", "b"]

@@ -1,4 +1,4 @@
-"""What the docs promise of other libraries, with those that are installed."""
+"""The documented integrations with other libraries, for those that are installed."""
 
 import pytest
 

@@ -50,7 +50,7 @@ ROWS = st.lists(
 
 
 def plain(row):
-    """Whole decimals as ints, others as floats."""
+    """Convert integral decimals to int and other decimals to float."""
     return {
         name: (int(value) if value == int(value) else float(value))
         if isinstance(value, Decimal)
@@ -61,7 +61,7 @@ def plain(row):
 
 @settings(deadline=None)
 @given(rows=ROWS, cut=st.integers(0, 3), chunk=st.integers(1, 4))
-def test_rows_are_what_put_would_store(rows, cut, chunk, db):
+def test_rows_are_stored_like_put(rows, cut, chunk, db):
     types = pa.schema(
         [("_id", pa.string()), *((name, kind) for name, (kind, _) in COLUMNS.items())]
     )
@@ -83,7 +83,7 @@ def c(db):
     return db.create_collection("c")
 
 
-def test_codes_and_ids_that_are_numbers(c):
+def test_dictionary_columns_and_integer_ids(c):
     names = pa.array(["a", "b", None, "a"]).dictionary_encode()
     assert (
         c.put_arrow(pa.table({"n": pa.array([7, 8, 9, 10], pa.uint32()), "name": names}), "n") == 4
@@ -95,13 +95,13 @@ def test_codes_and_ids_that_are_numbers(c):
 
 
 @pytest.mark.parametrize("kind", [pa.date32(), pa.date64()], ids=str)
-def test_dates_are_texts(c, kind):
+def test_dates_are_stored_as_strings(c, kind):
     dates = [dt.date.min, dt.date(1969, 12, 31), dt.date(2024, 2, 29), dt.date.max]
     c.put_arrow(pa.table({"day": pa.array(dates, kind)}), "day")
     assert [(d.id, d["day"]) for d in c.scan()] == [(str(day), str(day)) for day in dates]
 
 
-def test_uuids_are_texts(c):
+def test_uuids_are_stored_as_strings(c):
     one = UUID("123e4567-e89b-12d3-a456-426614174000")
     c.put_arrow(
         pa.table(
@@ -112,7 +112,7 @@ def test_uuids_are_texts(c):
     assert c[str(one)].fields == {"id": str(one), "raw": one.bytes}
 
 
-def test_what_pandas_has_beside_values(c):
+def test_pandas_index_and_extension_types(c):
     pandas = pytest.importorskip("pandas")
     frame = pandas.DataFrame({"name": list("abcd"), "n": [4, 1, 3, 2]}).sort_values("n")
     c.put_arrow(frame, "name")
@@ -120,12 +120,12 @@ def test_what_pandas_has_beside_values(c):
     c.put_arrow(frame.set_index("n"), "n")
     assert c["4"].fields == {"name": "a", "n": 4}
     with pytest.raises(
-        velocity.SchemaError, match="column 'month' .*: its numbers stand for other values"
+        velocity.SchemaError, match="column 'month' .*: integer extension types are not supported"
     ):
         c.put_arrow(frame.assign(month=pandas.Period("2024-01")), "name")
 
 
-def test_what_to_arrow_gives_comes_back(db, c):
+def test_arrow_export_round_trips(db, c):
     c.put_many((f"d{n}", {"n": n, "deep": {"list": [n]}}) for n in range(10_000))
     copy = db.create_collection("copy")
     assert copy.put_arrow(c) == 10_000
@@ -139,44 +139,44 @@ WRONG = {
     ),
     "a far date": (
         {"_id": ["a"], "d": pa.array([2_932_897], pa.date32())},
-        "row 1, column 'd': a date beyond the years",
+        "row 1, column 'd': dates must be in the years 1 to 9999",
     ),
     "no zone": (
         {"_id": ["a"], "d": [dt.datetime(2024, 1, 1)]},
-        "column 'd': its times do not say their time zone: say it with timezone",
+        "column 'd': the timestamps have no time zone. Pass one, such as timezone=",
     ),
-    "no ids": ({"id": ["a"]}, "no column '_id' for the ids: name one with id_field"),
-    "a null id": ({"_id": ["a"] * 5000 + [None]}, "row 5001, column '_id': null is no id"),
-    "a float id": ({"_id": [1.5]}, "row 1, column '_id': an id is a text or a whole number"),
+    "no ids": ({"id": ["a"]}, "id column '_id' does not exist.* id_field"),
+    "a null id": ({"_id": ["a"] * 5000 + [None]}, "row 5001, column '_id': id must not be null"),
+    "a float id": ({"_id": [1.5]}, "row 1, column '_id': id must be a string or an integer"),
     "too large": (
         {"_id": ["a"], "n": pa.array([1 << 63], pa.uint64())},
-        "row 1, column 'n': an int is at most",
+        "row 1, column 'n': integers must be at most",
     ),
     "too many digits": (
         {"_id": ["a"], "n": [Decimal("123456789012345.67")]},
-        "row 1, column 'n': a decimal with more",
+        "row 1, column 'n': a decimal has more digits",
     ),
     "too long": (
         {"_id": ["a"], "n": ["x" * (17 << 20)]},
-        "row 1, column 'n': a document takes at most 16 MiB",
+        "row 1, column 'n': a document must be at most 16 MiB",
     ),
 }
 
 
 @pytest.mark.parametrize("what", WRONG)
-def test_what_cannot_be_stored_says_where(what, c):
-    columns, says = WRONG[what]
-    with pytest.raises(velocity.SchemaError, match=says):
+def test_error_identifies_the_row_and_column(what, c):
+    columns, message = WRONG[what]
+    with pytest.raises(velocity.SchemaError, match=message):
         c.put_arrow(pa.table(columns))
 
 
-def test_what_is_no_table(c):
-    with pytest.raises(velocity.SchemaError, match="list gives no Arrow stream"):
+def test_non_arrow_input_is_rejected(c):
+    with pytest.raises(velocity.SchemaError, match="Arrow stream interface, got list"):
         c.put_arrow([{"_id": "a"}])
 
 
 @pytest.mark.needs("unique_indexes")
-def test_rows_fit_the_schema_and_the_indexes(db):
+def test_rows_are_checked_against_the_schema_and_unique_indexes(db):
     schema = (
         velocity.Schema("s")
         .add_field("n", velocity.FieldType.INT, unique=True)
@@ -204,7 +204,7 @@ def test_tables_of_other_libraries(library, c):
 
 
 @pytest.mark.parametrize("zone, hours", [("UTC", 0), ("+02:00", 2), ("-0530", -5.5)])
-def test_times_of_no_zone_are_those_of_the_one_that_is_named(c, zone, hours):
+def test_naive_timestamps_use_the_timezone_argument(c, zone, hours):
     naive, aware = dt.datetime(2024, 2, 29, 12), dt.datetime(2024, 2, 29, 12, tzinfo=UTC)
     frame = pa.table({"_id": ["a"], "at": [naive], "in": [[naive]], "known": [aware]})
     assert c.put_arrow(frame, timezone=zone) == 1
@@ -213,20 +213,20 @@ def test_times_of_no_zone_are_those_of_the_one_that_is_named(c, zone, hours):
 
 
 @pytest.mark.parametrize("zone", ["Europe/Oslo", "", 2])
-def test_a_zone_whose_clocks_change_is_refused(c, zone):
-    with pytest.raises(velocity.SchemaError, match="timezone: .* such as '.02:00'"):
+def test_timezone_must_be_a_fixed_offset(c, zone):
+    with pytest.raises(velocity.SchemaError, match="timezone must be .* such as '.02:00'"):
         c.put_arrow(pa.table({"_id": ["a"]}), timezone=zone)
 
 
 @pytest.mark.parametrize("kind", ["Table", "RecordBatchReader", "polars", "pandas"])
-def test_names_that_put_refuses(db, kind):
+def test_dollar_column_name_is_rejected(db, kind):
     data = pa.table({"_id": ["a"], "$x": [1]})
     if kind in ("polars", "pandas"):
         data = pytest.importorskip(kind).DataFrame({"_id": ["a"], "$x": [1]})
     things = db.create_collection("things")
     with pytest.raises(
         velocity.SchemaError,
-        match=r"column '\$x': the name of a document's field may not begin with \$",
+        match=r"column '\$x': top-level field names must not start with \$",
     ):
         things.put_arrow(data.to_reader() if kind == "RecordBatchReader" else data)
     assert len(things) == 0

@@ -1,4 +1,4 @@
-"""Typed handles: a program's own types go in and come out."""
+"""Typed collections store and return instances of the application's classes."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_dataclasses(db):
 
 
 @pytest.mark.needs("atomic")
-def test_options_of_the_plain_handle(db):
+def test_typed_collection_accepts_the_untyped_options(db):
     users, plain = db.collection("c", type=User), db["c"]
     users.insert_many([("anna", ANNA)], ttl=60)
     users.put_many([("bo", User("Bo", 1))], ttl=60)
@@ -93,14 +93,16 @@ def test_options_of_the_plain_handle(db):
     assert moved.homes == [Address("Moss", ["b"])] and plain["anna"].expires > plain["bo"].expires
 
 
-def test_what_does_not_fit_says_where(db):
+def test_validation_error_identifies_the_document_and_field(db):
     db["c"].put_many([("a", {"age": 5}), ("b", {"name": "B", "homes": [{"city": 5}]})])
     users = db.collection("c", type=User)
     with pytest.raises(
-        velocity.SchemaError, match="collection 'c', document 'a' is no User: .*'name'"
+        velocity.SchemaError, match="document 'a' in 'c' is not a valid User: .*'name'"
     ):
         users["a"]
-    with pytest.raises(velocity.SchemaError, match="is no User: homes: city: str is wanted, not 5"):
+    with pytest.raises(
+        velocity.SchemaError, match="is not a valid User: homes: city: expected str, got 5"
+    ):
         users["b"]
     with pytest.raises(velocity.SchemaError, match="a dataclass, pydantic model, msgspec"):
         db.collection("c", type=int)
@@ -133,7 +135,7 @@ def test_pydantic_models(db):
     schema = velocity.Schema.from_model(model)
     assert (schema.fields["name"].required, schema.fields["n"].default) == (True, 3)
     db["c"]["b"] = {"name": 5}
-    with pytest.raises(velocity.SchemaError, match="document 'b' is no Model"):
+    with pytest.raises(velocity.SchemaError, match="document 'b' in 'c' is not a valid Model"):
         users["b"]
 
 
@@ -159,7 +161,7 @@ class Order:
     marks: set[int] = field(default_factory=set)
 
 
-def test_types_that_documents_hold_as_texts(db):
+def test_decimal_date_and_uuid_are_stored_as_strings(db):
     order = Order(Decimal("1.10"), date(2024, 2, 29), UUID(int=5), {1, 2})
     orders = db.collection("c", type=Order)
     orders.insert("a", order)
@@ -184,12 +186,13 @@ def test_types_that_documents_hold_as_texts(db):
     for wrong in ({"due": "soon"}, {"price": "much"}):
         db["c"]["b"] = {**db["c"]["a"].fields, **wrong}
         with pytest.raises(
-            velocity.SchemaError, match=f"document 'b' is no Order: {next(iter(wrong))}: "
+            velocity.SchemaError,
+            match=f"document 'b' in 'c' is not a valid Order: {next(iter(wrong))}: ",
         ):
             orders["b"]
 
 
-def test_a_default_of_the_program_is_asked_first(scratch):
+def test_default_hook_takes_precedence(scratch):
     db = scratch.open(default=repr)
     db.create_collection("c")
     orders = db.collection("c", type=Order)
@@ -209,11 +212,11 @@ async def typed_by_coroutines(scratch):
     await db.close()
 
 
-def test_coroutines(scratch):
+def test_async_typed_collection(scratch):
     run_async(typed_by_coroutines(scratch))
 
 
-def test_a_class_given_as_a_schema_names_the_call_that_makes_one():
+def test_class_passed_as_a_schema_suggests_from_model():
     class Point(TypedDict):
         x: int
 

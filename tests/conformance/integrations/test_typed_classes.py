@@ -1,4 +1,4 @@
-"""Typed handles whose types contain classes: which class a stored object is read as."""
+"""Typed collections with nested classes: which class a stored object is read as."""
 
 from __future__ import annotations
 
@@ -117,14 +117,16 @@ def db(scratch):
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_instances_come_back_as_what_they_were(db, value):
+def test_instances_round_trip_with_their_class(db, value):
     handle = db.collection("c", type=type(value))
     handle["a"] = value
     assert handle["a"] == value
 
 
-def test_an_object_that_may_be_two_classes_is_refused(db):
-    with pytest.raises(SchemaError, match="who: may be Person or Guest: a Literal field"):
+def test_ambiguous_union_is_rejected(db):
+    with pytest.raises(
+        SchemaError, match="who: ambiguous value: it matches Person and Guest. Add a Literal field"
+    ):
         db.collection("c", type=Visit).put("a", Visit(Guest("Anna")))
     assert len(db["c"]) == 0
 
@@ -150,7 +152,7 @@ def test_structs_are_stored_by_the_names_that_msgspec_encodes(db):
     assert db.collection("c", type=Renamed)["a"] == Renamed("Anna", "B", "k")
 
 
-def test_what_could_not_be_read_is_not_written(db):
+def test_invalid_instance_is_not_written(db):
     people = db.collection("c", type=Person)
     for write in (
         people.put,
@@ -159,15 +161,15 @@ def test_what_could_not_be_read_is_not_written(db):
     ):
         with pytest.raises(
             SchemaError,
-            match="collection 'c', document 'a' is no Person: name: str is wanted, not 5",
+            match="document 'a' in 'c' is not a valid Person: name: expected str, got 5",
         ):
             write("a", Person(5))
-    with pytest.raises(SchemaError, match="collection 'c', what was given is no Person"):
+    with pytest.raises(SchemaError, match="the new document in 'c' is not a valid Person"):
         people.add(Person(5))
     assert list(people.find()) == []
 
 
-def test_types_are_checked_when_the_handle_is_made(db):
+def test_annotations_are_resolved_when_the_collection_is_opened(db):
     @dataclass
     class Node:
         next: Optional[Node] = None  # noqa: UP045
@@ -180,7 +182,7 @@ def test_types_are_checked_when_the_handle_is_made(db):
     nodes["a"] = Node(Node())
     assert nodes["a"] == Node(Node())
     with pytest.raises(
-        SchemaError, match="Lost: the types cannot be read: name 'Node' is not defined"
+        SchemaError, match="cannot resolve the type annotations of Lost: name 'Node' is not defined"
     ):
         db.collection("c", type=Lost)
 

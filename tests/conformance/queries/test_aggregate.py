@@ -1,4 +1,4 @@
-"""Aggregation on stored documents: what each stage gives, what is refused, and where it says so."""
+"""Aggregation on stored documents: the result of each stage, and the errors with their location."""
 
 from __future__ import annotations
 
@@ -309,66 +309,84 @@ def test_expressions(name, db):
     assert type(found["v"]) is type(expected)
 
 
-REFUSED = {
-    "no list": ({"$match": {}}, "a pipeline is a list of stages, not dict"),
-    "no stage": ([{"$limit": 1}, {"$a": 1, "$b": 2}], "stage 1: wants an object with one stage"),
-    "unknown stage": ([{"$put": "x"}], r"stage 0: \$put: unknown stage; known: .*\$match"),
+INVALID = {
+    "no list": ({"$match": {}}, "a pipeline must be a list of stages, got dict"),
+    "no stage": (
+        [{"$limit": 1}, {"$a": 1, "$b": 2}],
+        "stage 1: a stage must be a dict with exactly one key",
+    ),
+    "unknown stage": ([{"$put": "x"}], r"stage 0: unknown stage '\$put'. Did you mean '\$out'"),
     "bad filter": ([{"$match": {"a": {"$foo": 1}}}], r"stage 0: \$match: .*\$foo"),
-    "group without a key": ([{"$group": {"n": {"$sum": 1}}}], r"\$group: _id is missing"),
+    "group without a key": ([{"$group": {"n": {"$sum": 1}}}], r"\$group: _id is required"),
     "unknown accumulator": ([{"$group": {"_id": 1, "n": {"$x": 1}}}], r"\$group: n: \$x: unknown"),
     "two accumulators": (
         [{"$group": {"_id": 1, "n": {"$sum": 1, "$avg": 1}}}],
-        "n: wants an object",
+        "n: expected a dict with exactly one accumulator",
     ),
     "accumulated name": (
         [{"$group": {"_id": 1, "a.b": {"$sum": 1}}}],
-        "'a.b': wants a field's name",
+        "a field name must be .*got 'a.b'",
     ),
     "several arguments": (
         [{"$group": {"_id": 1, "n": {"$sum": [1, 2]}}}],
-        r"\$sum: wants one expression",
+        r"\$sum: expected one expression",
     ),
     "count of something": (
         [{"$group": {"_id": 1, "n": {"$count": 1}}}],
-        r"\$count: wants an empty",
+        r"\$count: expected an empty dict",
     ),
     "unknown operator": (
         [{"$addFields": {"a": {"$x": 1}}}],
-        r"\$addFields: a: \$x: unknown expression",
+        r"\$addFields: a: unknown expression operator '\$x'",
     ),
     "deep": (
         [{"$addFields": {"a": {"$add": [1, {"$size": []}]}}}],
-        r"a: \$add: \$size: wants 1 arg",
+        r"a: \$add: \$size: expected 1 argument",
     ),
-    "arguments": ([{"$project": {"a": {"$divide": [1]}}}], r"\$divide: wants 2 arguments, not 1"),
-    "two operators": ([{"$project": {"a": {"$abs": 1, "$not": 1}}}], "one operator, not"),
-    "variable": ([{"$project": {"a": "$$USER"}}], r"'\$\$USER': unknown variable"),
-    "path": ([{"$project": {"a": "$b..c"}}], "no empty part"),
-    "cond": ([{"$project": {"a": {"$cond": [1, 2]}}}], r"\$cond: wants 3 arguments"),
-    "cond names": ([{"$project": {"a": {"$cond": {"if": 1, "then": 2}}}}], "else is missing"),
+    "arguments": (
+        [{"$project": {"a": {"$divide": [1]}}}],
+        r"\$divide: expected 2 arguments, got 1",
+    ),
+    "two operators": (
+        [{"$project": {"a": {"$abs": 1, "$not": 1}}}],
+        "an operator must be the only key",
+    ),
+    "variable": ([{"$project": {"a": "$$USER"}}], r"unknown variable '\$\$USER'"),
+    "path": ([{"$project": {"a": "$b..c"}}], "path 'b..c' has an empty component"),
+    "cond": ([{"$project": {"a": {"$cond": [1, 2]}}}], r"\$cond: expected 3 arguments"),
+    "cond names": (
+        [{"$project": {"a": {"$cond": {"if": 1, "then": 2}}}}],
+        "missing required option 'else'",
+    ),
     "value": ([{"$project": {"a": {"$literal": {1}}}}], r"\$literal: .*set"),
-    "mixed": ([{"$project": {"a": 1, "b": 0}}], "'b': fields are either kept or taken out"),
-    "twice": ([{"$project": {"a": 1, "a.b": "$c"}}], "'a.b': named twice"),
-    "nothing": ([{"$project": {}}], "one or more fields"),
-    "sort": ([{"$sort": {"a": "up"}}], r"\$sort: 'a': wants 1 or -1"),
-    "sort by nothing": ([{"$sort": {}}], "one path or more"),
-    "limit": ([{"$limit": 0}], r"\$limit: wants a whole number from 1, not 0"),
-    "skip": ([{"$skip": -1}], r"\$skip: wants a whole number from 0"),
-    "count": ([{"$count": "a.b"}], r"\$count: 'a.b': wants a field's name"),
-    "unwind": ([{"$unwind": "a"}], r"\$unwind: path: wants a path that begins with"),
-    "unwind option": ([{"$unwind": {"path": "$a", "keep": 1}}], "keep: unknown"),
-    "facet": ([{"$facet": {"x": [{"$sort": 1}]}}], r"stage 0: \$facet: x: stage 0: \$sort: wants"),
-    "facet in a facet": ([{"$facet": {"x": [{"$facet": {}}]}}], "not inside another"),
+    "mixed": (
+        [{"$project": {"a": 1, "b": 0}}],
+        "cannot mix included and excluded fields .* at 'b'",
+    ),
+    "twice": ([{"$project": {"a": 1, "a.b": "$c"}}], "path 'a.b' overlaps another path"),
+    "nothing": ([{"$project": {}}], "at least one field"),
+    "sort": ([{"$sort": {"a": "up"}}], r"\$sort: the direction of 'a' must be 1 or -1"),
+    "sort by nothing": ([{"$sort": {}}], "at least one sort field"),
+    "limit": ([{"$limit": 0}], r"\$limit: expected a 64-bit integer of at least 1, got 0"),
+    "skip": ([{"$skip": -1}], r"\$skip: expected a 64-bit integer of at least 0"),
+    "count": ([{"$count": "a.b"}], r"\$count: a field name must be .*got 'a.b'"),
+    "unwind": ([{"$unwind": "a"}], r"\$unwind: path must be a string that starts with"),
+    "unwind option": ([{"$unwind": {"path": "$a", "keep": 1}}], "unknown option 'keep'"),
+    "facet": (
+        [{"$facet": {"x": [{"$sort": 1}]}}],
+        r"stage 0: \$facet: x: stage 0: \$sort: expected a dict",
+    ),
+    "facet in a facet": ([{"$facet": {"x": [{"$facet": {}}]}}], "cannot be used inside another"),
     "lookup": (
         [{"$lookup": {"from": "owners"}}],
-        "localField is missing: wants an object with from localField",
+        "missing required option 'localField'",
     ),
 }
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_refused_before_anything_runs(name, jobs):
-    pipeline, text = REFUSED[name]
+@pytest.mark.parametrize("name", INVALID)
+def test_invalid_pipeline_is_rejected_before_it_runs(name, jobs):
+    pipeline, text = INVALID[name]
     if isinstance(pipeline, list):
         last = len(pipeline) - 1
         text = text.replace(f"stage {last}:", f"stage {last + 1}:", 1)
@@ -378,24 +396,27 @@ def test_refused_before_anything_runs(name, jobs):
 
 
 FAILING = {
-    "add": ({"$add": ["$state", 1]}, r"stage 1: \$addFields: x: \$add: wants numbers, not str"),
+    "add": ({"$add": ["$state", 1]}, r"stage 1: \$addFields: x: \$add: expected a number, got str"),
     "zero": ({"$divide": [1, 0]}, r"\$divide: cannot divide by zero"),
-    "size": ({"$size": "$state"}, r"\$size: wants a list, not str"),
-    "switch": ({"$switch": {"branches": [{"case": 0, "then": 1}]}}, "no branch's case was true"),
-    "zone": ({"$dateToString": {"date": WHEN, "timezone": "Mars"}}, "timezone: 'Mars'"),
-    "format": ({"$dateToString": {"date": WHEN, "format": "%x"}}, "unknown '%x'"),
-    "time": ({"$add": [WHEN, 1e300]}, "no time that can be stored"),
+    "size": ({"$size": "$state"}, r"\$size: input must be a list, got str"),
+    "switch": ({"$switch": {"branches": [{"case": 0, "then": 1}]}}, "no branch matched"),
+    "zone": (
+        {"$dateToString": {"date": WHEN, "timezone": "Mars"}},
+        "timezone must be .*got 'Mars'",
+    ),
+    "format": ({"$dateToString": {"date": WHEN, "format": "%x"}}, "unknown format directive '%x'"),
+    "time": ({"$add": [WHEN, 1e300]}, "outside the years 1 to 9999"),
 }
 
 
 @pytest.mark.parametrize("name", FAILING)
-def test_what_fails_names_its_place(name, jobs):
+def test_runtime_error_identifies_the_stage_and_operator(name, jobs):
     expression, text = FAILING[name]
     with pytest.raises(QueryError, match=text):
         jobs.aggregate([{"$match": {"state": "waiting"}}, {"$addFields": {"x": expression}}])
 
 
-def test_results_are_the_callers_own(jobs):
+def test_results_are_independent_copies(jobs):
     pipeline = [
         {"$match": {"owner.age": 5}},
         {"$addFields": {"a": "$owner", "b": {"$literal": [1]}}},
@@ -407,7 +428,7 @@ def test_results_are_the_callers_own(jobs):
     assert (found["a"]["age"], again["owner"]["age"], again["b"]) == (5, 5, [1])
 
 
-def test_numbers_are_one_group_and_sums_are_exact(db):
+def test_equal_numbers_share_a_group_and_integer_sums_are_exact(db):
     some = db.create_collection("some")
     some.put_many(
         [("a", {"k": 1, "v": 2**63 - 1}), ("b", {"k": 1.0, "v": 1}), ("c", {"k": 1, "v": -2})]
@@ -444,7 +465,7 @@ def test_equal_values_are_one_group(name, before, db):
         assert sorted(group["n"] for group in found) == [1, len(ONE_GROUP[name])]
 
 
-def test_a_field_named_like_the_id(db):
+def test_document_id_hides_a_field_named_id(db):
     some = db.create_collection("some")
     some.put("a", {"_id": "other", "n": 1})
     assert some.aggregate([{"$match": {"_id": "a"}}]) == [{"_id": "a", "n": 1}]
@@ -463,7 +484,7 @@ def test_after_reopen(durable):
     ]
 
 
-def test_expired_documents_are_not_there(db):
+def test_expired_documents_are_excluded(db):
     some = db.create_collection("some")
     some.put("a", {"n": 1}, ttl=0.001)
     some.put("b", {"n": 1})
@@ -474,7 +495,7 @@ def test_expired_documents_are_not_there(db):
     assert some.aggregate([{"$count": "n"}]) == [{"n": 1}]
 
 
-def test_on_the_database_and_closed(jobs, db):
+def test_database_aggregate_and_closed_database(jobs, db):
     assert db.aggregate("jobs", [{"$count": "n"}]) == [{"n": 4}]
     with pytest.raises(NotFoundError):
         db.aggregate("nope", [])
@@ -494,7 +515,7 @@ def test_asyncio(scratch):
     assert run_async(run()) == ([{"n": 1}], [{"_id": "a", "n": 1}])
 
 
-def test_a_part_of_the_id_is_projected(users):
+def test_projection_of_a_subfield_of_the_group_id(users):
     users.put_many([("x", {"a": 1, "b": 2}), ("y", {"a": 1, "b": 2})])
     group = {"$group": {"_id": {"a": "$a", "b": "$b"}, "n": {"$sum": 1}}}
     for spec, wanted in [
@@ -503,11 +524,11 @@ def test_a_part_of_the_id_is_projected(users):
         ({"_id.a": 0}, {"_id": {"b": 2}, "n": 2}),
     ]:
         assert users.aggregate([group, {"$project": spec}]) == [wanted]
-    with pytest.raises(QueryError, match="named twice"):
+    with pytest.raises(QueryError, match="path '_id.a' overlaps another path"):
         users.aggregate([group, {"$project": {"_id": 1, "_id.a": 1}}])
 
 
-def test_what_is_nested_without_end_is_refused(users):
+def test_excessive_nesting_and_out_of_range_dates_are_rejected(users):
     users.put("u", {"n": 1, "t": datetime.min.replace(tzinfo=timezone.utc)})
     expression = "$n"
     for _ in range(2000):
@@ -548,7 +569,7 @@ def test_values_of_expressions(name, db):
         ("$dateTrunc", {"date": "$at", "unit": "day", "timezone": "Europe/Oslo"}),
     ],
 )
-def test_null_for_any_argument_of_a_date_is_null(db, operator, arguments, nothing):
+def test_date_operator_returns_null_for_any_null_argument(db, operator, arguments, nothing):
     db.create_collection("c").put_many(
         [("x", {"at": WHEN, "null": None}), ("y", {"at": WHEN, "null": None})]
     )
@@ -558,19 +579,19 @@ def test_null_for_any_argument_of_a_date_is_null(db, operator, arguments, nothin
         assert found == [{"is": None}] * 2, name
 
 
-def test_a_null_format_is_not_a_null_date(db):
+def test_null_format_does_not_trigger_on_null(db):
     db.create_collection("c").put("x", {"at": WHEN})
     for date, wanted in (("$at", None), ("$none", "never")):
         expression = {"$dateToString": {"date": date, "format": "$none", "onNull": "never"}}
         assert db["c"].aggregate([{"$project": {"_id": 0, "is": expression}}]) == [{"is": wanted}]
 
 
-def test_a_field_computed_into_a_list_is_in_each_element(db):
+def test_field_computed_into_an_array_is_set_in_each_element(db):
     db.create_collection("c").put("x", {"list": [1, {"c": 1}], "x": 5})
     (found,) = db["c"].aggregate([{"$project": {"_id": 0, "list.b": "$x"}}])
     assert found == {"list": [{"b": 5}, {"b": 5}]}
 
 
-def test_a_unit_of_another_type(jobs):
-    with pytest.raises(QueryError, match="unit: \\['a', 'b'\\] is none of"):
+def test_date_trunc_rejects_a_non_string_unit(jobs):
+    with pytest.raises(QueryError, match="unknown unit \\['a', 'b'\\]: expected one of"):
         jobs.aggregate([{"$project": {"x": {"$dateTrunc": {"date": WHEN, "unit": "$tags"}}}}])

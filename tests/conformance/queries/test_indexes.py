@@ -23,7 +23,7 @@ def jobs(db):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_the_same_index_twice_is_one_and_another_of_its_name_is_refused(jobs):
+def test_create_index_is_idempotent_and_rejects_a_conflicting_definition(jobs):
     assert jobs.create_index("n") == jobs.create_index(["n"]) == "n_1"
     with pytest.raises(SchemaError, match="n_1"):
         jobs.create_index("n", unique=True)
@@ -35,14 +35,14 @@ def test_the_same_index_twice_is_one_and_another_of_its_name_is_refused(jobs):
     [
         (([],), "1 to 32"),
         ((["a"] * 33,), "1 to 32"),
-        ((["a", "a"],), "twice"),
-        ((["a", "-a"],), "twice"),
+        ((["a", "a"],), "duplicate index field 'a'"),
+        ((["a", "-a"],), "duplicate index field 'a'"),
         (("",), "path"),
         (("-",), "path"),
         (("a..b",), "path"),
         ((".".join("a" * 200),), "path"),
-        ((7,), "int"),
-        (([7],), "int"),
+        ((7,), "index field.* must be a string.*got 7"),
+        (([7],), "index field.* must be a string.*got 7"),
         (("\ud800",), "UTF-8"),
         (("a", 1), "unique"),
         (("a", False, None, ""), "empty"),
@@ -50,14 +50,14 @@ def test_the_same_index_twice_is_one_and_another_of_its_name_is_refused(jobs):
         (("a", False, None, "x" * 1025), "1,024"),
     ],
 )
-def test_definitions_that_cannot_be(jobs, arguments, named):
+def test_invalid_definition_is_rejected(jobs, arguments, named):
     with pytest.raises(SchemaError, match=named):
         jobs.create_index(*arguments)
     assert jobs.indexes == []
 
 
 @pytest.mark.needs("atomic", "unique_indexes")
-def test_a_unique_value_is_held_once(db, jobs):
+def test_unique_index_rejects_duplicates(db, jobs):
     jobs.create_index("email", unique=True)
     jobs.insert("a", {"email": "x"})
     for write in (
@@ -69,7 +69,9 @@ def test_a_unique_value_is_held_once(db, jobs):
         with pytest.raises(UniqueError, match="email"):
             write()
     assert contents(jobs) == {"a": (1, {"email": "x"})}
-    with pytest.raises(UniqueError, match=r"email of collection jobs .*'x'.*'a'"):
+    with pytest.raises(
+        UniqueError, match=r"collection 'jobs' \(on email\): document 'a' already has 'x'"
+    ):
         jobs.put("b", {"email": "x"})
     jobs.put("b", {"email": "y"})
     with pytest.raises(UniqueError, match="'b'"):
@@ -90,7 +92,7 @@ def test_missing_counts_as_a_value_of_a_unique_index(jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_unique_lists_and_compounds(jobs):
+def test_unique_multikey_and_compound_indexes(jobs):
     jobs.create_index("tags", unique=True)
     jobs.create_index(["a", "b"], unique=True)
     jobs.put("x", {"tags": [1, 1, 2], "a": 1, "b": 1})
@@ -102,9 +104,9 @@ def test_unique_lists_and_compounds(jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_index_over_duplicates_names_some(jobs):
+def test_unique_index_over_duplicates_reports_the_documents(jobs):
     jobs.put_many([("a", {"v": 1}), ("b", {"v": 2}), ("c", {"v": 1.0})])
-    with pytest.raises(UniqueError, match=r"1 of documents '[ac]' and '[ac]'"):
+    with pytest.raises(UniqueError, match=r"documents '[ac]' and '[ac]' both have 1"):
         jobs.create_index("v", unique=True)
     assert jobs.indexes == []
     jobs.put("d", {"v": 1})
@@ -113,8 +115,8 @@ def test_a_unique_index_over_duplicates_names_some(jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_in_a_batch_an_expired_document_that_is_put_again_holds_its_value(db, jobs):
-    """Seen once: the batch changed no entry for it, so its next operation took the value to be free."""
+def test_expired_document_rewritten_in_a_batch_keeps_its_unique_key(db, jobs):
+    """The batch changed no index entry for it, so the next operation treated the key as free."""
     jobs.create_index("v", unique=True)
     for _ in range(30):  # until it is put again before it has been removed
         jobs.put("old", {"v": 1}, ttl=1e-6)
@@ -125,7 +127,7 @@ def test_in_a_batch_an_expired_document_that_is_put_again_holds_its_value(db, jo
 
 
 @pytest.mark.parametrize("where", [{"a": {"$nope": 1}}, {"a": {"$regex": "x.*y+"}}, 5, {"$and": 1}])
-def test_filters_that_no_partial_index_can_have(jobs, where):
+def test_partial_index_rejects_an_unsupported_filter(jobs, where):
     with pytest.raises(QueryError):
         jobs.create_index("n", where=where)
     assert jobs.indexes == []
@@ -148,7 +150,7 @@ def test_from_asyncio(store):
     run_async(main())
 
 
-def test_a_list_at_a_position_counts_as_a_whole(users):
+def test_array_at_a_position_is_matched_as_one_value(users):
     users.put_many((f"z{n}", {"b": [3]}) for n in range(60))
     users.put("x", {"b": [[7, 8]]})
     users.put("y", {"b": [[7, 9]]})
@@ -159,16 +161,16 @@ def test_a_list_at_a_position_counts_as_a_whole(users):
     assert [users.count({"b.0": wanted}) for wanted in asked] == before
 
 
-def test_the_same_partial_index_again(users):
+def test_creating_a_partial_index_is_idempotent(users):
     for where in ({"s": {"$in": ("x", "y")}}, {"s": {"$in": ["x", "y"]}}):
         assert users.create_index("a", where=where) == "a_1"
     assert users.create_index("b", where={}) == users.create_index("b") == "b_1"
-    with pytest.raises(SchemaError, match="another definition"):
+    with pytest.raises(SchemaError, match="a different definition"):
         users.create_index("a", where={"s": {"$in": ["x"]}})
 
 
-def test_a_partial_index_goes_while_it_is_read(db, users):
-    """What it is limited to is looked at until the last who reads it is done."""
+def test_partial_index_can_be_dropped_during_queries(db, users):
+    """The index filter must stay alive until its last reader has finished."""
     users.put_many((f"u{n}", {"s": "ab"[n % 2], "n": n}) for n in range(2000))
     users.put("gone", {"s": "a", "n": 1}, ttl=3600)
     stop = threading.Event()
@@ -189,10 +191,10 @@ def test_a_partial_index_goes_while_it_is_read(db, users):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_definitions_are_the_same_as_values_are(jobs):
-    """For Python True is 1 and NaN is not NaN: a unique rule for one was taken for that of the other."""
+def test_definitions_are_compared_with_database_equality(jobs):
+    """In Python True == 1 and NaN != NaN, so one index filter was mistaken for another."""
     jobs.create_index("k", unique=True, where={"live": 1}, name="p")
-    with pytest.raises(SchemaError, match="another definition"):
+    with pytest.raises(SchemaError, match="a different definition"):
         jobs.create_index("k", unique=True, where={"live": True}, name="p")
     for _ in range(2):
         assert jobs.create_index("k", where={"k": float("nan")}, name="q") == "q"

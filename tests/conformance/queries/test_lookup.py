@@ -1,4 +1,4 @@
-"""$lookup: what a value, a list, null and nothing join, from both sides."""
+"""$lookup: how scalars, arrays, null and missing fields match, on both sides of the join."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from velocity import QueryError, SchemaError
 
 
 def joined(db, local, foreign, local_field="a", foreign_field="b"):
-    """The names of the foreign documents that one local document gets."""
+    """Return the ids of the foreign documents that are joined to one local document."""
     db.create_collection("here").put("one", local)
     db.create_collection("there").put_many(foreign.items())
     stage = {"from": "there", "localField": local_field, "foreignField": foreign_field, "as": "m"}
@@ -44,7 +44,7 @@ VALUES = {
         ({"a": {}}, {"object"}),
     ],
 )
-def test_a_field(db, local, found):
+def test_join_on_a_field(db, local, found):
     assert joined(db, local, VALUES) == found
 
 
@@ -63,15 +63,15 @@ def test_a_field(db, local, found):
         ({"y": 1}, NULLS),
     ],
 )
-def test_a_path_through_a_list(db, local, found):
+def test_join_on_a_path_through_an_array(db, local, found):
     assert joined(db, {"a": local}, VALUES, "a.x") == found
 
 
-def test_a_position(db):
+def test_join_on_an_array_position(db):
     assert joined(db, {"a": [{"x": 1}, {"x": None}]}, VALUES, "a.0.x") == {"one", "with one"}
 
 
-def test_the_other_side_has_what_a_filter_finds(db):
+def test_foreign_field_matches_like_a_filter(db):
     there = {
         "empty": {"a": []},
         "numbers": {"a": [1]},
@@ -89,7 +89,7 @@ def test_the_other_side_has_what_a_filter_finds(db):
         assert {each["_id"] for each in found["m"]} == filtered
 
 
-def test_a_collection_that_is_not_there_is_an_empty_one(db):
+def test_missing_collection_is_treated_as_empty(db):
     here = db.create_collection("here")
     here.put("one", {"a": 1})
     stage = {"from": "nowhere", "localField": "a", "foreignField": "b", "as": "m"}

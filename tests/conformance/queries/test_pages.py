@@ -1,4 +1,4 @@
-"""Queries page by page: nothing is lost and nothing comes twice while nobody writes."""
+"""Pagination: without concurrent writes, no document is skipped or repeated."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 @pytest.mark.parametrize("index", [None, "s", ["s", "n"], ["-n"]])
 @pytest.mark.parametrize("sort", [None, "s", "-s", ["s", "-t"]])
 @pytest.mark.parametrize("filter", [{}, {"s": "a"}, {"n": {"$lt": 700}}])
-def test_pages_make_up_the_whole(users, index, sort, filter):
+def test_pages_return_each_match_exactly_once(users, index, sort, filter):
     users.put_many((f"u{n}", {"s": "ab"[n % 2], "t": n % 7, "n": n}) for n in range(800))
     if index:
         users.create_index(index)
@@ -20,7 +20,7 @@ def test_pages_make_up_the_whole(users, index, sort, filter):
     assert len(set(found)) == len(found) == users.count(filter)
 
 
-def test_the_total_is_that_of_the_filter_as_it_was(users):
+def test_total_ignores_later_mutation_of_the_filter(users):
     users.put_many((f"u{n}", {"t": n % 2, "n": n}) for n in range(20))
     filter = {"t": 0, "n": {"$in": [0, 2, 3]}}
     found = users.find(filter, limit=1)
@@ -29,8 +29,8 @@ def test_the_total_is_that_of_the_filter_as_it_was(users):
     assert found.has_more and found.total == 2
 
 
-def test_pages_of_a_query_whose_plan_was_kept_for_other_values(users):
-    """They come by that plan, though for these values another index would do better."""
+def test_pages_are_consistent_with_a_plan_cached_for_other_values(users):
+    """All pages use the cached plan, although another index suits these values better."""
     users.put_many((f"u{n}", {"a": n * 7 % 100, "b": min(n % 90, 25)}) for n in range(1500))
     users.create_index("a")
     users.create_index("b")

@@ -1,5 +1,5 @@
-"""Paths with a position in a list and a name behind it: sorts, claims and indexes take what is at the
-position, and every query finds the same with an index as without."""
+"""Paths with an array position followed by a name, such as "r.0.a". Sorts, claims and indexes use
+the element at that position, and an index never changes the result."""
 
 import random
 
@@ -26,8 +26,8 @@ def games(db, request):
     return games
 
 
-def test_the_order(games):
-    for _ in range(3):  # the plan is kept after the first
+def test_sort_by_a_positional_path(games):
+    for _ in range(3):  # the plan is cached after the first query
         found = [each.id for each in games.find(sort=["r.0.a", "_id"])]
         assert found == ["cid", "dan", "eve", "bob", "ann"]
         assert [each.id for each in games.find({"r.0.a": {"$gt": 0}}, sort="-r.0.a")] == [
@@ -41,7 +41,7 @@ def test_the_order(games):
 
 
 @pytest.mark.needs("atomic")
-def test_a_claim_takes_the_first(games):
+def test_claims_follow_a_positional_sort(games):
     claimed = [
         games.find_one_and_update({"r.0.a": {"$gte": 1}, "n": None}, {"n": 1}, sort="r.0.a")
         for _ in range(4)
@@ -49,7 +49,7 @@ def test_a_claim_takes_the_first(games):
     assert [each and each.id for each in claimed] == ["eve", "bob", "ann", None]
 
 
-def test_null_after_a_value_of_the_same_shape(games):
+def test_cached_plan_handles_null_at_a_position(games):
     for wanted in (3, None, 3, None):
         oracle = {id for id, fields in RESULTS.items() if matches(fields, {"r.0.a": wanted})}
         assert {each.id for each in games.find({"r.0.a": wanted})} == oracle
@@ -58,7 +58,7 @@ def test_null_after_a_value_of_the_same_shape(games):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_index_holds_what_is_at_the_position(db):
+def test_unique_index_covers_only_the_given_position(db):
     games = db.create_collection("games")
     games.create_index("r.0.a", unique=True)
     games.create_index("r.0.b.0", unique=True, where={"r.0.b": {"$exists": True}})
@@ -73,7 +73,7 @@ def test_a_unique_index_holds_what_is_at_the_position(db):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_index_is_built_anew_at_opening(durable):
+def test_unique_positional_index_survives_a_reopen(durable):
     db = durable.open()
     games = db.create_collection("games")
     games.create_index("r.0.a", unique=True)
@@ -94,7 +94,7 @@ def some_value(rng, depth=0):
 
 
 @pytest.mark.parametrize("path", ["r.0", "r.0.a", "r.1.a", "r.a.0", "r.0.0", "r.0.a.1"])
-def test_the_same_with_an_index_as_without(db, path):
+def test_results_are_the_same_with_and_without_an_index(db, path):
     rng = random.Random(path)
     plain, indexed = db.create_collection("plain"), db.create_collection("indexed")
     indexed.create_index(path)

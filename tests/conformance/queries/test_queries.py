@@ -57,7 +57,7 @@ def test_a_document_outside_a_partial_index_is_found(db, where, query, fields):
         assert "it" in ids(c.find(query, limit=100))
 
 
-def test_a_constant_field_that_holds_lists_does_not_stand_for_an_order(db):
+def test_equality_on_an_array_field_does_not_satisfy_the_sort(db):
     c = db.create_collection("c")
     c.create_index("k")
     c.put_many((f"{i}", {"k": 1, "t": [5, 9 - i]}) for i in range(9))
@@ -65,7 +65,7 @@ def test_a_constant_field_that_holds_lists_does_not_stand_for_an_order(db):
         assert [d["t"][1] for d in c.find({"k": 1, "t": 5}, sort="t", limit=3)] == [1, 2, 3]
 
 
-def test_covered_counts_look_at_no_document(jobs):
+def test_counts_with_a_covering_index(jobs):
     jobs.create_index(["priority", "n"])
     assert jobs.count({"priority": 3}) == 57
     assert jobs.count({"priority": 3, "n": {"$lt": 100}}) == 14
@@ -76,7 +76,7 @@ def test_covered_counts_look_at_no_document(jobs):
 # --- repeated queries
 
 
-def test_a_kept_plan_ends_with_its_index(jobs):
+def test_cached_plan_is_invalidated_when_its_index_is_dropped(jobs):
     for _ in range(2):
         name = jobs.create_index("n")
         for value in (3, 3.0, "3", None, True, float("nan"), [3], {"a": 1}, b"3", 400):
@@ -88,7 +88,7 @@ def test_a_kept_plan_ends_with_its_index(jobs):
         assert ids(jobs.find({"n": 3}, limit=5)) == ["j003"]
 
 
-def test_a_kept_plan_ends_when_a_list_comes(jobs):
+def test_cached_plan_is_invalidated_when_the_index_becomes_multikey(jobs):
     jobs.create_index("n")
     assert ns(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9)) == [11, 12]
     assert ns(jobs.find({"n": {"$gt": 10, "$lt": 13}}, limit=9)) == [11, 12]
@@ -103,7 +103,7 @@ def test_a_kept_plan_ends_when_a_list_comes(jobs):
     assert jobs.count({"n": {"$gt": 10, "$lt": 13}}) == 4
 
 
-def test_what_differs_in_operators_or_sort_has_a_shape_of_its_own(jobs):
+def test_operators_and_sort_are_part_of_the_query_shape(jobs):
     jobs.create_index("n")
     filters = [{"n": 7}, {"n": {"$in": [7]}}, {"n": {"$in": [7, 8]}}, {"n": {"$gte": 7}}]
     for _ in range(2):
@@ -113,7 +113,7 @@ def test_what_differs_in_operators_or_sort_has_a_shape_of_its_own(jobs):
             assert jobs.find_one(filter, "-n")["n"] == last
 
 
-def test_values_that_no_document_can_hold(jobs):
+def test_unstorable_filter_value_is_rejected(jobs):
     jobs.create_index("n")
     for _ in range(2):
         jobs.find_one({"n": 1})
@@ -127,7 +127,7 @@ def test_values_that_no_document_can_hold(jobs):
 # --- results
 
 
-def test_a_result(jobs):
+def test_query_result_attributes(jobs):
     found = jobs.find({"state": "waiting"}, sort="n", limit=3, offset=2, fields=["n", "none"])
     assert isinstance(found, QueryResult)
     assert [document.fields for document in found] == [{"n": 4}, {"n": 6}, {"n": 8}]
@@ -140,13 +140,13 @@ def test_a_result(jobs):
 
 
 @pytest.mark.parametrize("path", ["-a.$", "a.$[]", "a.$.b"])
-def test_fields_that_keep_nothing_are_refused(db, path):
+def test_unsupported_positional_projection_is_rejected(db, path):
     db.create_collection("c").put("x", {"a": [1, 2]})
-    with pytest.raises(QueryError, match=re.escape(f"fields: {path!r}")):
+    with pytest.raises(QueryError, match=f"fields: .*got {re.escape(repr(path))}"):
         db["c"].find({"a": 1}, fields=["b", path])
 
 
-def test_fields_reach_into_objects_and_lists(db):
+def test_projection_of_nested_objects_and_arrays(db):
     c = db.create_collection("c")
     c.put("a", {"o": {"x": 1, "y": 2}, "l": [{"x": 1, "y": 2}, 5], "z": 1})
     [document] = c.find(fields=["o.x", "l.y", "z.q"])
@@ -156,7 +156,7 @@ def test_fields_reach_into_objects_and_lists(db):
 
 
 @pytest.mark.needs("atomic")
-def test_the_same_on_the_database(db, jobs):
+def test_database_has_the_query_methods(db, jobs):
     query = Query("jobs", {"state": "waiting"}, sort="-n", limit=2, fields=["n"])
     assert ns(db.query(query)) == ns(db.find("jobs", {"state": "waiting"}, "-n", 2)) == [398, 396]
     assert db.find_one("jobs", {"n": 3}).id == "j003"
@@ -168,7 +168,7 @@ def test_the_same_on_the_database(db, jobs):
 
 
 @pytest.mark.needs("atomic")
-def test_the_same_in_asyncio(scratch):
+def test_async_query_methods(scratch):
     async def run():
         async with scratch.open_async() as adb:
             c = await adb.create_collection("jobs")
@@ -224,19 +224,19 @@ def test_a_field_called_id_is_hidden_and_not_indexed(jobs):
         jobs.create_index("n", where={"$or": [{"_id": "a"}]})
 
 
-# --- refused
+# --- invalid arguments
 
 
 INVALID_FILTERS = pytest.mark.parametrize(
     ("query", "named"),
     [
         ({"$what": 1}, r"\$what"),
-        ({"a": {"$what": 1}}, r"a: \$what"),
-        ({"$or": [{"n": 1}, {"a": {"$size": -1}}]}, r"\$or: \[1\]: a: \$size"),
+        ({"a": {"$what": 1}}, r"'\$what' on field 'a'"),
+        ({"$or": [{"n": 1}, {"a": {"$size": -1}}]}, r"\$or\[1\]: \$size on field 'a'"),
         ({"a..b": 1}, "a..b"),
         ({"a": {"$regex": "("}}, r"\$regex"),
-        ({"_id": {"$what": 1}}, r"_id: \$what"),
-        ({5: 1}, "name must be a str, not int"),
+        ({"_id": {"$what": 1}}, r"'\$what' on field '_id'"),
+        ({5: 1}, "field names must be strings, got int"),
         ([], "filter"),
         ("n", "filter"),
     ],
@@ -245,7 +245,7 @@ INVALID_FILTERS = pytest.mark.parametrize(
 
 @pytest.mark.needs("atomic")
 @INVALID_FILTERS
-def test_a_filter_that_is_none_changes_nothing(jobs, query, named):
+def test_invalid_filter_changes_nothing(jobs, query, named):
     jobs.create_index("n")
     for call in (
         jobs.find,
@@ -267,23 +267,23 @@ def test_a_filter_that_is_none_changes_nothing(jobs, query, named):
     [
         ({"sort": "a..b"}, "sort.*a..b"),
         ({"sort": "-"}, "sort"),
-        ({"sort": ["a", "-a"]}, "sort.*twice"),
+        ({"sort": ["a", "-a"]}, "sort .*'a' more than once"),
         ({"sort": 5}, "sort.*int"),
-        ({"sort": [("a", 2)]}, "sort: item 0"),
-        ({"sort": [5]}, "sort: item 0"),
+        ({"sort": [("a", 2)]}, "sort item 0"),
+        ({"sort": [5]}, "sort item 0"),
         ({"sort": ["n"] + [f"f{i}" for i in range(40)]}, "sort"),
         ({"sort": "\ud800"}, "sort"),
-        ({"limit": -1}, "limit: -1"),
+        ({"limit": -1}, "limit must be .*got -1"),
         ({"limit": 1.5}, "limit.*float"),
         ({"limit": True}, "limit.*bool"),
-        ({"offset": -1}, "offset: -1"),
+        ({"offset": -1}, "offset must be .*got -1"),
         ({"offset": "1"}, "offset.*str"),
         ({"fields": "a"}, "fields.*str"),
         ({"fields": [5]}, "fields.*int"),
         ({"fields": ["a..b"]}, "fields.*a..b"),
     ],
 )
-def test_arguments_that_make_no_sense(jobs, arguments, named):
+def test_invalid_find_arguments_are_rejected(jobs, arguments, named):
     for _ in range(2):
         with pytest.raises(QueryError, match=named):
             jobs.find({"n": 3}, **arguments)
@@ -291,7 +291,7 @@ def test_arguments_that_make_no_sense(jobs, arguments, named):
 
 
 @pytest.mark.needs("atomic")
-def test_a_pattern_that_takes_for_ever_ends(scratch):
+def test_catastrophic_regex_is_aborted(scratch):
     jobs = scratch.open().create_collection("jobs")
     jobs.create_index("n")
     jobs.put("bad", {"n": -1, "text": "a" * 60 + "!"})
@@ -306,7 +306,7 @@ def test_a_pattern_that_takes_for_ever_ends(scratch):
 
 
 @pytest.mark.needs("atomic")
-def test_after_the_end(db, jobs):
+def test_queries_raise_after_drop_or_close(db, jobs):
     jobs.create_index("n")
     for _ in range(2):
         jobs.find_one({"n": 3})
@@ -329,12 +329,12 @@ def test_after_the_end(db, jobs):
         others.find_one_and_update({"n": 3}, {"n": 4})
 
 
-def test_numbers_beyond_those_of_the_machine(jobs):
+def test_integers_beyond_64_bits_in_arguments(jobs):
     most = 10**30
     assert len(jobs.find({}, sort="_id", limit=most)) == 400
     assert ids(jobs.find({"_id": "j001"}, limit=most)) == ["j001"]
     assert ids(jobs.find({}, sort="_id", offset=most)) == []
-    with pytest.raises(QueryError, match="fits 64 bits"):
+    with pytest.raises(QueryError, match=r"must be between -2\*\*63 and 2\*\*63-1"):
         jobs.count({"state": {"$size": 10**400}})
 
 

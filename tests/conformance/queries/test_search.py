@@ -1,4 +1,4 @@
-"""collection.search: what is found, in which order, and what is shown of it; in each mode."""
+"""collection.search in each storage mode: matching, ranking and highlights."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_queries(text, articles):
         assert hits[0] == QUERIES[text][0]
 
 
-def test_what_is_near_ranks_behind_what_is_the_same(articles):
+def test_fuzzy_match_ranks_below_an_exact_match(articles):
     articles.put("near", {"title": "the quack"})
     articles.put("same", {"title": "the quick"})
     assert found(articles, "quick~", fields="title")[-1] == "near"
@@ -86,7 +86,7 @@ def test_scores_and_documents(articles):
     )
 
 
-def test_rare_words_count_more(articles):
+def test_rare_terms_score_higher(articles):
     articles.put_many((f"c{n}", {"title": "common word"}) for n in range(50))
     articles.put("rare", {"title": "rare word"})
     assert found(articles, "rare common")[0] == "rare"
@@ -124,8 +124,8 @@ def test_highlights(articles):
     }
 
 
-def test_accents_however_they_are_encoded(articles):
-    """As one character with its letter (NFC) or behind it (NFD)."""
+def test_accents_match_in_any_normalization_form(articles):
+    """An accent is precomposed (NFC) or a combining character (NFD)."""
     for id, form in (("one", "NFC"), ("two", "NFD")):
         articles.put(id, {"title": unicodedata.normalize(form, "Un résumé bref")})
     for sought in ("résumé", "resume", "résum*", '"un résumé"', "résumè~"):
@@ -135,7 +135,7 @@ def test_accents_however_they_are_encoded(articles):
             assert all("<b>résumé</b>" in hit.highlights["title"] for hit in hits)
 
 
-def test_every_phrase_that_ends_so_is_found(articles):
+def test_phrase_prefix_finds_all_completions(articles):
     articles.put_many((f"n{n}", {"body": f"red ab{n:03}"}) for n in range(200))
     assert {hit.id for hit in articles.search('"red ab"*', limit=500)} == {
         f"n{n}" for n in range(200)
@@ -143,7 +143,7 @@ def test_every_phrase_that_ends_so_is_found(articles):
     assert len(articles.search('"red ab01"*', limit=500)) == 10
 
 
-def test_a_phrase_with_too_many_ends_says_so(db):
+def test_phrase_prefix_with_too_many_completions_is_rejected(db):
     articles = declare(db.create_collection("many"), {"body": {"type": "ARRAY", "fulltext": True}})
     articles.put("all", {"body": [f"red a{n}" for n in range(17_000)]})
     with pytest.raises(QueryError, match="more than 16,384 words"):
@@ -151,14 +151,14 @@ def test_a_phrase_with_too_many_ends_says_so(db):
     assert [hit.id for hit in articles.search('"red a1699"*')] == ["all"]
 
 
-def test_the_longest_word(articles):
+def test_word_length_limit(articles):
     articles.put("long", {"body": f"{'x' * 255} {'y' * 256}"})
     assert [hit.id for hit in articles.search("x" * 255)] == ["long"]
-    with pytest.raises(QueryError, match="no word"):
+    with pytest.raises(QueryError, match="must contain at least one word"):
         articles.search("y" * 256)
 
 
-def test_a_highlight_is_the_part_with_the_most_words(articles):
+def test_highlight_is_the_fragment_with_the_most_matches(articles):
     text = "far " * 100 + "needle " + "off " * 100 + "needle and needle " + "end " * 100
     articles.put("long", {"body": text})
     (hit,) = articles.search("needle")
@@ -168,48 +168,48 @@ def test_a_highlight_is_the_part_with_the_most_words(articles):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ('"open', "quote"),
-        ("", "no word"),
-        ("  & - *", "no word"),
-        ("-only", "must not"),
-        ("word~3", "~3"),
-        ("word~x", "~x"),
+        ("", "must contain at least one word"),
+        ("  & - *", "must contain at least one word"),
+        ("-only", "a word that is not excluded"),
+        ("word~3", "~ must be followed by .*got '3'"),
+        ("word~x", "~ must be followed by .*got 'x'"),
         ("word^", r"\^"),
-        ("word^0", r"\^0"),
-        ("word^-1", r"\^-1"),
-        ("word^nan", r"\^nan"),
+        ("word^0", "boost .*got '0'"),
+        ("word^-1", "boost .*got '-1'"),
+        ("word^nan", "boost .*got 'nan'"),
         (None, "NoneType"),
         (b"word", "bytes"),
     ],
 )
-def test_a_text_that_makes_no_sense(text, said, articles):
-    with pytest.raises(QueryError, match=said):
+def test_invalid_query_is_rejected(text, message, articles):
+    with pytest.raises(QueryError, match=message):
         articles.search(text)
 
 
 @pytest.mark.parametrize(
     "fields", ["n", ["title", "absent"], [], {}, {"title": "2"}, {"title": 0}, 5, [1], ["title^x"]]
 )
-def test_fields_that_cannot_be(fields, articles):
-    with pytest.raises(QueryError, match="fields|wants"):
+def test_invalid_fields_are_rejected(fields, articles):
+    with pytest.raises(QueryError, match="fields|not declared with fulltext=True|boost"):
         articles.search("quick", fields=fields)
 
 
 @pytest.mark.parametrize("limit", [-1, 1.5, "1", True, None])
-def test_limits_that_cannot_be(limit, articles):
+def test_invalid_limit_is_rejected(limit, articles):
     with pytest.raises(QueryError, match="limit"):
         articles.search("quick", limit=limit)
 
 
-def test_a_collection_without_such_fields(users):
+def test_search_requires_a_fulltext_field(users):
     with pytest.raises(QueryError, match="fulltext=True"):
         users.search("quick")
 
 
 @pytest.mark.needs("atomic")
-def test_every_write_is_found_at_once(db, articles):
+def test_every_write_is_immediately_searchable(db, articles):
     assert found(articles, "quick", fields="title") == ["fox"]
     articles.put("fox", {"title": "a slow fox"})
     assert found(articles, "quick", fields="title") == []
@@ -227,14 +227,14 @@ def test_every_write_is_found_at_once(db, articles):
     assert found(articles, "quick") == []
 
 
-def test_what_expired_is_not_found(articles):
+def test_expired_documents_are_not_found(articles):
     articles.put("short", {"title": "ephemeral"}, ttl=0.2)
     assert found(articles, "ephemeral") in (["short"], [])
     eventually(lambda: articles.get("short") is None)
     assert found(articles, "ephemeral") == []
 
 
-def test_collections_are_apart_and_a_dropped_one_is_gone(db, articles):
+def test_search_index_is_per_collection_and_dropped_with_it(db, articles):
     more = declare(db.create_collection("more"))
     more.put("m", {"title": "quick more"})
     assert found(more, "quick") == ["m"]
@@ -246,7 +246,7 @@ def test_collections_are_apart_and_a_dropped_one_is_gone(db, articles):
     assert db.search("more", "quick", limit=1)[0].id == "m"
 
 
-def test_other_fields_make_another_index(articles):
+def test_changing_fulltext_fields_rebuilds_the_index(articles):
     assert found(articles, "quick", fields="body") == ["bear"]
     declare(articles, {"title": {"type": "STRING", "fulltext": True}})
     assert found(articles, "quick") == ["fox"]
@@ -254,7 +254,7 @@ def test_other_fields_make_another_index(articles):
         articles.search("quick", fields="body")
 
 
-def test_after_close(db, articles):
+def test_search_raises_after_close(db, articles):
     articles.search("quick")
     db.close()
     with pytest.raises(velocity.DatabaseClosedError):

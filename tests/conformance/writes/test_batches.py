@@ -1,4 +1,4 @@
-"""Batches and the many-calls: all or nothing, later operations see earlier ones."""
+"""Batches and bulk writes are atomic, and later operations see earlier ones."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def op(kind, id=None, fields=None, collection="users"):
     return BatchOperation(kind, collection, id=id, fields=fields)
 
 
-def test_every_kind_at_once(db, filled):
+def test_batch_with_every_operation_kind(db, filled):
     db.create_collection("jobs")
     db.batch(
         [
@@ -82,7 +82,7 @@ FAILING = {
 
 @pytest.mark.parametrize("place", ["first", "middle", "last"])
 @pytest.mark.parametrize("name", FAILING)
-def test_one_failing_operation_undoes_all(name, place, db, filled):
+def test_one_failing_operation_rolls_back_the_batch(name, place, db, filled):
     make, error, named = FAILING[name]
     good = [
         op("put", "p", {"n": 1}),
@@ -99,7 +99,7 @@ def test_one_failing_operation_undoes_all(name, place, db, filled):
 
 
 @pytest.mark.parametrize("verb", ["insert_many", "put_many"])
-def test_a_generator_that_fails_half_way(verb, filled):
+def test_failing_generator_writes_nothing(verb, filled):
     def pairs():
         for n in range(100):
             yield f"u{n}", {"n": n}
@@ -120,7 +120,7 @@ def test_delete_many_with_a_generator_that_fails(filled):
     assert contents(filled) == BEFORE
 
 
-def test_a_generator_that_writes_to_the_collection_it_feeds(filled):
+def test_generator_may_write_to_the_target_collection(filled):
     def pairs():
         for n in range(20):
             filled.put("side", {"n": n})
@@ -128,28 +128,28 @@ def test_a_generator_that_writes_to_the_collection_it_feeds(filled):
 
     filled.insert_many(pairs())
     assert filled["side"].version == 20
-    assert filled["u19"]["n"] == 3  # nothing of the batch is there before all of it
+    assert filled["u19"]["n"] == 3  # the batch is invisible until it commits
 
 
-def test_insert_many_with_a_present_id(filled):
+def test_insert_many_rejects_an_existing_id(filled):
     with pytest.raises(DuplicateKeyError, match="b"):
         filled.insert_many((id, {}) for id in ("x", "y", "b", "z"))
     assert contents(filled) == BEFORE
 
 
-def test_insert_many_with_an_id_twice(filled):
+def test_insert_many_rejects_a_repeated_id(filled):
     with pytest.raises(DuplicateKeyError, match="x"):
         filled.insert_many([("x", {"n": 1}), ("y", {}), ("x", {"n": 2})])
     assert contents(filled) == BEFORE
 
 
-def test_put_many_with_an_id_twice(filled):
+def test_put_many_applies_a_repeated_id_in_order(filled):
     assert filled.put_many([("x", {"n": 1}), ("y", {}), ("x", {"n": 2})]) == 3
     assert filled["x"].fields == {"n": 2}
     assert filled["x"].version == 2
 
 
-def test_delete_many_with_an_id_twice(filled):
+def test_delete_many_counts_a_repeated_id_once(filled):
     assert filled.delete_many(["a", "a", "absent"]) == 1
     assert list(filled) == ["b"]
 
@@ -158,7 +158,7 @@ def test_delete_many_with_an_id_twice(filled):
     "pairs", [[("x",)], [("x", {}, 1)], ["x"], [5], [("x", None)], 5, None], ids=repr
 )
 @pytest.mark.parametrize("verb", ["insert_many", "put_many"])
-def test_what_are_not_pairs(verb, pairs, filled):
+def test_bulk_write_rejects_items_that_are_not_pairs(verb, pairs, filled):
     with pytest.raises((TypeError, ValueError)):
         getattr(filled, verb)(pairs)
     assert contents(filled) == BEFORE
@@ -185,7 +185,7 @@ def test_large_batches(durable):
 
 
 def test_a_batch_that_alternates_between_collections(db, filled):
-    """Room for all new ids of a collection, wherever in the batch they stand."""
+    """Capacity is reserved for all new ids of a collection, wherever they are in the batch."""
     db.create_collection("jobs")
     names = ("users", "jobs")
     for size in (4, 40, 4000):
@@ -213,7 +213,7 @@ def test_an_empty_batch(db, filled):
         ("check", "check"),
     ],
 )
-def test_unknown_kinds(kind, named, db, filled):
+def test_unknown_operation_kind_is_rejected(kind, named, db, filled):
     with pytest.raises((VelocityError, TypeError), match=named):
         db.batch([op("put", "x", {}), op(kind, "y", {})])
     assert contents(filled) == BEFORE
@@ -222,7 +222,7 @@ def test_unknown_kinds(kind, named, db, filled):
 @pytest.mark.parametrize(
     "what", [None, 5, "insert", [5], [None], [("insert", "users", "x", {})]], ids=repr
 )
-def test_what_is_not_a_batch(what, db, filled):
+def test_batch_rejects_invalid_input(what, db, filled):
     with pytest.raises((TypeError, ValueError)):
         db.batch(what)
     assert contents(filled) == BEFORE

@@ -1,4 +1,4 @@
-"""Compare-and-swap: every condition, and a mismatch that is a result."""
+"""Compare-and-swap: every condition. A mismatch is a result, not an exception."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def jobs(db):
     return jobs
 
 
-def test_claiming(jobs):
+def test_matching_swap_merges_the_value(jobs):
     result = jobs.compare_and_swap(
         "p1", expected={"state": "waiting"}, value={"state": "running", "executor_id": "e1"}
     )
@@ -33,7 +33,7 @@ def test_claiming(jobs):
     assert contents(jobs) == {"p1": (2, result.current_value)}
 
 
-def test_a_mismatch_is_a_result_with_what_stood_in_the_way(jobs):
+def test_mismatch_returns_the_current_document(jobs):
     result = jobs.compare_and_swap("p1", expected={"state": "running"}, value={"state": "done"})
     assert result.success is False
     assert not result
@@ -42,26 +42,26 @@ def test_a_mismatch_is_a_result_with_what_stood_in_the_way(jobs):
     assert contents(jobs) == {"p1": (1, result.current_value)}
 
 
-def test_absent_is_expected_and_so(jobs):
+def test_expecting_absence_inserts_a_missing_document(jobs):
     result = jobs.compare_and_swap("p2", expected=None, value={"state": "new"})
     assert (result.success, result.version, result.current_value) == (True, 1, {"state": "new"})
     assert jobs["p2"].version == 1
 
 
-def test_absent_is_expected_but_present(jobs):
+def test_expecting_absence_fails_for_an_existing_document(jobs):
     result = jobs.compare_and_swap("p1", value={"state": "new"})
     assert (result.success, result.version) == (False, 1)
     assert result.current_value["state"] == "waiting"
 
 
 @pytest.mark.parametrize("expected", [{"state": "waiting"}, {}, {"anything": None}], ids=repr)
-def test_fields_are_expected_but_absent(expected, jobs):
+def test_expected_fields_fail_for_a_missing_document(expected, jobs):
     result = jobs.compare_and_swap("p2", expected=expected, value={"state": "new"})
     assert (result.success, result.current_value, result.version) == (False, None, 0)
     assert "p2" not in jobs
 
 
-def test_a_version_is_expected(jobs):
+def test_expected_version_must_match(jobs):
     assert not jobs.compare_and_swap("p1", expected_version=2, value={"n": 2}).success
     result = jobs.compare_and_swap("p1", expected_version=1, value={"n": 2})
     assert (result.success, result.version) == (True, 2)
@@ -72,7 +72,7 @@ def test_a_version_is_expected(jobs):
     assert "p2" not in jobs
 
 
-def test_version_and_fields_are_expected(jobs):
+def test_expected_version_and_fields_must_both_match(jobs):
     both = {"expected": {"state": "waiting"}, "expected_version": 1}
     assert not jobs.compare_and_swap("p1", {"state": "x"}, {"n": 2}, expected_version=1).success
     assert not jobs.compare_and_swap(
@@ -82,7 +82,7 @@ def test_version_and_fields_are_expected(jobs):
     assert jobs["p1"]["n"] == 2
 
 
-def test_any_present_document_is_expected(jobs):
+def test_empty_expected_matches_any_existing_document(jobs):
     assert jobs.compare_and_swap("p1", expected={}, value={"n": 2}).success
     assert jobs["p1"]["n"] == 2
 
@@ -94,7 +94,7 @@ def test_a_missing_field_equals_none(jobs):
     assert jobs["p1"]["n"] == 2
 
 
-def test_every_field_named_must_be_equal(jobs):
+def test_every_expected_field_must_match(jobs):
     assert not jobs.compare_and_swap("p1", {"state": "waiting", "n": 2}, {"x": 1}).success
     assert not jobs.compare_and_swap("p1", {"n": 2, "state": "waiting"}, {"x": 1}).success
     assert jobs.compare_and_swap("p1", {"n": 1, "state": "waiting"}, {"x": 1}).success
@@ -136,7 +136,7 @@ EQUAL = [
 @pytest.mark.parametrize(
     ("stored", "expected", "equal"), EQUAL, ids=lambda value: ascii(value)[:30]
 )
-def test_what_is_equal(stored, expected, equal, jobs):
+def test_equality_of_values(stored, expected, equal, jobs):
     jobs.put("p", {"v": stored})
     result = jobs.compare_and_swap("p", {"v": expected}, {"done": True})
     assert result.success is equal
@@ -152,7 +152,7 @@ def test_replace(jobs):
     assert jobs.compare_and_swap("p2", None, {"x": 1}, replace=True).success
 
 
-def test_merge_is_shallow_as_update(jobs):
+def test_merge_is_shallow_like_update(jobs):
     jobs.put("p", {"deep": {"x": 1}, "n": 1})
     assert jobs.compare_and_swap("p", {"n": 1}, {"deep": {"y": 2}}).current_value == {
         "deep": {"y": 2},
@@ -160,7 +160,7 @@ def test_merge_is_shallow_as_update(jobs):
     }
 
 
-def test_an_empty_value_counts_a_version(jobs):
+def test_empty_value_increments_the_version(jobs):
     assert jobs.compare_and_swap("p1", {"n": 1}, {}).version == 2
     assert jobs["p1"]["n"] == 1
 
@@ -175,7 +175,7 @@ def test_ttl(jobs):
     assert jobs["p2"].expires is not None
 
 
-def test_on_the_database_with_a_request(db, jobs):
+def test_database_method_accepts_a_request(db, jobs):
     result = db.compare_and_swap("jobs", CASRequest(key="p1", expected={"n": 1}, value={"n": 2}))
     assert (result.success, result.version) == (True, 2)
     assert not db.compare_and_swap(
@@ -187,7 +187,7 @@ def test_on_the_database_with_a_request(db, jobs):
     assert jobs["p1"].expires is not None
 
 
-def test_on_the_database_as_on_the_collection(db, jobs):
+def test_database_method_accepts_the_collection_arguments(db, jobs):
     assert db.compare_and_swap("jobs", "p1", expected={"n": 1}, value={"n": 2}).success
     assert jobs["p1"]["n"] == 2
 
@@ -198,10 +198,10 @@ def test_a_request_means_the_same_on_collection_and_database(db, jobs):
     assert jobs.compare_and_swap(request).current_value == {"n": 5}
     assert jobs["p1"].expires is not None
     assert not db.compare_and_swap("jobs", request).success
-    with pytest.raises(SchemaError, match="needs a value"):
+    with pytest.raises(SchemaError, match="requires value"):
         jobs.compare_and_swap(CASRequest("p1", {"n": 5}))
     for more in ({"value": {"n": 6}}, {"expected": {"n": 5}}):
-        with pytest.raises(SchemaError):  # two answers to one question
+        with pytest.raises(SchemaError):  # arguments conflict with the request
             db.compare_and_swap("jobs", request, **more)
     with pytest.raises(ConsistencyError):
         jobs.compare_and_swap(request, consistency="strong")
@@ -230,7 +230,7 @@ def test_the_result_is_a_snapshot(jobs):
     ],
     ids=repr,
 )
-def test_wrong_arguments(wrong, jobs):
+def test_invalid_arguments_are_rejected(wrong, jobs):
     before = contents(jobs)
     with pytest.raises((SchemaError, TypeError, ValueError)):
         jobs.compare_and_swap("p1", **({"expected": {"n": 1}, "value": {"n": 2}} | wrong))
@@ -247,7 +247,7 @@ def test_large_documents(jobs):
     assert jobs["big"].fields == {"state": "waiting", "payload": None, "last": 2}
 
 
-def test_exactly_one_claim_of_each_job(jobs):
+def test_each_job_is_claimed_exactly_once(jobs):
     jobs.put_many((f"j{n}", {"state": "waiting"}) for n in range(100))
     claims = [
         (n, worker)

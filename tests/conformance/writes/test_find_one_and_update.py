@@ -1,4 +1,4 @@
-"""find_one_and_update, update_where, delete_where: what they write, return and refuse."""
+"""find_one_and_update, update_where and delete_where: writes, results and errors."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ CLAIM = {"$set": {"state": "running"}}
 
 @pytest.fixture(params=[None, "state", "partial"])
 def jobs(db, request):
-    """With no index, with one, and with a partial one: claims go different ways."""
+    """No index, a full index and a partial index: each makes claims use a different code path."""
     jobs = db.create_collection("jobs")
     jobs.put_many((f"j{i}", {"state": "waiting", "priority": i % 5, "n": i}) for i in range(60))
     if request.param == "state":
@@ -39,7 +39,7 @@ def test_claims_in_order_until_none_is_left(jobs):
 
 
 @pytest.mark.needs("atomic")
-def test_the_document_before(jobs):
+def test_return_new_false_returns_the_previous_document(jobs):
     for version in (1, 2, 3):
         before = jobs.find_one_and_update(
             WAITING, {"$set": {"seen": version}}, sort=["-priority", "n"], return_new=False
@@ -78,7 +78,7 @@ def test_upsert(jobs):
 
 
 @pytest.mark.needs("atomic")
-def test_expiry_is_kept_and_expired_ones_are_not_claimed(jobs):
+def test_expired_documents_are_not_claimed(jobs):
     jobs.update("j4", {}, ttl=3600)
     jobs.find_one_and_update(WAITING, CLAIM, sort=["-priority", "n"])
     jobs.put("soon", {"state": "waiting", "priority": 9, "n": 0}, ttl=1e-9)
@@ -96,7 +96,7 @@ def test_expiry_is_kept_and_expired_ones_are_not_claimed(jobs):
         (None, "update"),
     ],
 )
-def test_an_update_that_is_none_changes_nothing(jobs, update, named):
+def test_invalid_update_changes_nothing(jobs, update, named):
     for _ in range(2):
         with pytest.raises(QueryError, match=named):
             jobs.find_one_and_update(WAITING, update, sort=["-priority", "n"])
@@ -107,7 +107,7 @@ def test_an_update_that_is_none_changes_nothing(jobs, update, named):
 
 
 @pytest.mark.needs("atomic")
-def test_what_cannot_be_stored_changes_nothing(jobs):
+def test_unstorable_value_changes_nothing(jobs):
     for update in ({"a": object()}, {"$set": {"a": object()}}, {"$push": {"a": object()}}):
         for _ in range(2):
             with pytest.raises((SchemaError, QueryError)):
@@ -118,7 +118,7 @@ def test_what_cannot_be_stored_changes_nothing(jobs):
 
 
 @pytest.mark.needs("atomic", "unique_indexes")
-def test_all_ways_keep_the_schema(db):
+def test_filtered_updates_enforce_the_schema(db):
     schema = (
         Schema("s")
         .add_field("state", FieldType.STRING, required=True, indexed=True)
@@ -151,7 +151,7 @@ def test_all_ways_keep_the_schema(db):
     with pytest.raises(UniqueError, match="email"):
         c.update_where(WAITING, {"email": "new"})
     assert all(document.version == 1 for document in c.scan())
-    # What fits is stored as the schema has it, and a field taken out does not come back.
+    # Valid values are converted to the schema's type, and an unset field gets no default.
     assert type(c.find_one_and_update(WAITING, {"n": 3.0})["n"]) is int
     assert "n" not in c.find_one_and_update({"email": "5@"}, {"$unset": {"n": 1}})
     made = c.find_one_and_update({"state": "x"}, {"$set": {"email": "x@"}}, upsert=True)
@@ -187,7 +187,7 @@ def test_update_where_and_delete_where_with_a_limit(db, jobs):
 
 
 @pytest.mark.needs("atomic", "single_node")
-def test_a_level_that_the_collection_has_not(jobs):
+def test_unavailable_consistency_level_is_rejected(jobs):
     for call in (
         lambda: jobs.find_one_and_update(WAITING, CLAIM, consistency="strong"),
         lambda: jobs.update_where(WAITING, {"n": 1}, consistency="strong"),
@@ -200,17 +200,17 @@ def test_a_level_that_the_collection_has_not(jobs):
 
 
 @pytest.mark.needs("direct_writes")
-def test_writers_who_never_stop_win_over_a_write_of_all_that_match(jobs):
+def test_update_where_raises_after_repeated_conflicts(jobs):
     before = len(jobs)
 
     class One(int):
-        """Added when a document's new fields are made: then another writer changes it."""
+        """Triggers a conflicting write while the document's new fields are computed."""
 
         def __radd__(self, n):
             jobs.update(jobs.find_one(WAITING).id, {"beside": 1})
             return n + int(self)
 
-    with pytest.raises(velocity.ConflictError, match="nothing was changed"):
+    with pytest.raises(velocity.ConflictError, match="concurrent writes. Nothing was changed"):
         jobs.update_where(WAITING, {"$inc": {"n": One(1)}, "$set": {"done": True}})
     assert jobs.count({"done": True}) == 0 and len(jobs) == before
     assert jobs.update_where(WAITING, {"done": True}) == jobs.count(WAITING) > 0

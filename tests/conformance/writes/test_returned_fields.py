@@ -33,7 +33,7 @@ def test_find_one(db, people):
     assert people.find_one({"age": 1}, fields=["name"]) is None
 
 
-def test_writes_return_a_part_and_store_the_whole(people):
+def test_writes_return_a_projection_and_store_the_full_document(people):
     older = {"$inc": {"age": 1}}
     new = people.find_one_and_update({}, older, fields=["age"])
     assert (new.id, new.version, new.modified, new.to_dict()) == (
@@ -55,7 +55,7 @@ def test_writes_return_a_part_and_store_the_whole(people):
     assert people.find_one_and_delete({"age": 32}, fields=["age"]) is None
 
 
-def test_fields_that_are_refused_change_nothing(people):
+def test_invalid_projection_changes_nothing(people):
     for wrong in (
         "name",
         ["age", "-name"],
@@ -71,7 +71,7 @@ def test_fields_that_are_refused_change_nothing(people):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_in_a_transaction(db, people):
+def test_projection_in_a_transaction(db, people):
     with db.transaction() as tx:
         assert tx.find_one("people", fields=["age"]).to_dict() == {"age": 30}
         tx.put("people", "bo", {"name": "Bo", "age": 1})
@@ -81,7 +81,7 @@ def test_in_a_transaction(db, people):
         ]
 
 
-def test_of_a_type(db, people):
+def test_projection_in_a_typed_collection(db, people):
     typed = db.collection("people", type=Person)
     assert (
         typed.find_one(fields=["name"])
@@ -91,7 +91,7 @@ def test_of_a_type(db, people):
     assert typed.find_one_and_delete({}, fields=["-age"]) == Person("Ann") and not typed
 
 
-def test_with_coroutines(scratch):
+def test_projection_with_asyncio(scratch):
     async def claims():
         async with scratch.open_async() as db:
             people = await db.create_collection("people")

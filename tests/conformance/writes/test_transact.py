@@ -1,4 +1,4 @@
-"""transact: compare, then or otherwise, in one step."""
+"""transact: compare, then run one of two branches, atomically."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ FAILS = {
 
 
 @pytest.mark.parametrize("name", HOLDS)
-def test_then(name, db, filled):
+def test_then_branch_runs_when_the_comparison_holds(name, db, filled):
     result = db.transact(
         compare=[HOLDS[name]],
         then=[op("put", "t", {"n": 1}), op("delete", "b")],
@@ -55,7 +55,7 @@ def test_then(name, db, filled):
 
 
 @pytest.mark.parametrize("name", FAILS)
-def test_otherwise(name, db, filled):
+def test_otherwise_branch_runs_when_the_comparison_fails(name, db, filled):
     result = db.transact(
         compare=[FAILS[name]], then=[op("put", "t", {})], otherwise=[op("update", "b", {"m": 1})]
     )
@@ -95,20 +95,20 @@ def test_a_failing_branch_changes_nothing(db, filled):
     assert contents(filled) == before
 
 
-def test_the_branch_not_taken_is_not_judged_by_the_data(db, filled):
+def test_untaken_branch_is_not_checked_against_the_data(db, filled):
     assert db.transact(
         compare=[HOLDS["exists"]], then=[], otherwise=[op("update", "nobody", {})]
     ).succeeded
 
 
 @pytest.mark.parametrize("compare", [[5], None, "x", [("users", "a")]], ids=repr)
-def test_wrong_comparisons(compare, db, filled):
+def test_invalid_comparisons_are_rejected(compare, db, filled):
     before = contents(filled)
     with pytest.raises((VelocityError, TypeError, ValueError)):
         db.transact(compare=compare, then=[op("put", "t", {})], otherwise=[])
     assert contents(filled) == before
 
 
-def test_an_absent_collection(db, filled):
+def test_missing_collection_raises_not_found(db, filled):
     with pytest.raises(NotFoundError, match="nowhere"):
         db.transact(compare=[Compare("nowhere", "a", exists=True)], then=[], otherwise=[])

@@ -1,4 +1,4 @@
-"""Transactions: read own writes, commit or nothing, and serializable."""
+"""Transactions read their own writes, commit atomically and are serializable."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_an_exception_rolls_back(db, filled):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_it_reads_its_own_writes(db, filled):
+def test_transaction_reads_its_own_writes(db, filled):
     with db.transaction() as tx:
         tx.put("users", "u0", {"n": 100})
         tx.update("users", "u1", {"n": 101})
@@ -74,7 +74,7 @@ def test_it_reads_its_own_writes(db, filled):
     assert filled["u0"].fields == {"n": 100, "again": 1}
 
 
-def test_refusals_inside(db, filled):
+def test_failed_call_does_not_abort_the_transaction(db, filled):
     before = contents(filled)
     with db.transaction() as tx:
         with pytest.raises(DuplicateKeyError, match="u0"):
@@ -94,7 +94,7 @@ def test_refusals_inside(db, filled):
     assert contents(filled) == before
 
 
-def test_a_read_document_that_changed(db, filled):
+def test_change_to_a_read_document_is_a_conflict(db, filled):
     with pytest.raises(ConflictError, match="u0"), db.transaction() as tx:
         n = tx.get("users", "u0")["n"]
         filled.put("u0", {"n": 50})
@@ -104,7 +104,7 @@ def test_a_read_document_that_changed(db, filled):
 
 
 @pytest.mark.parametrize("what", ["deleted", "appeared", "same value", "deleted and back"])
-def test_any_change_of_what_was_read_is_a_conflict(what, db, filled):
+def test_every_kind_of_change_to_the_read_set_is_a_conflict(what, db, filled):
     with pytest.raises(ConflictError), db.transaction() as tx:
         if what == "appeared":
             assert tx.get("users", "u9") is None
@@ -121,7 +121,7 @@ def test_any_change_of_what_was_read_is_a_conflict(what, db, filled):
     assert filled["u1"]["n"] == 1
 
 
-def test_what_was_not_read_may_change(db, filled):
+def test_change_to_an_unread_document_is_not_a_conflict(db, filled):
     with db.transaction() as tx:
         tx.get("users", "u0")
         filled.put("u5", {"n": 50})
@@ -129,7 +129,7 @@ def test_what_was_not_read_may_change(db, filled):
     assert filled["u1"]["n"] == -1
 
 
-def test_write_skew(db, filled):
+def test_write_skew_is_prevented(db, filled):
     """Two doctors on call: each may leave only while the other stays."""
     filled.put_many([("d1", {"on_call": True}), ("d2", {"on_call": True})])
 
@@ -147,7 +147,7 @@ def test_write_skew(db, filled):
 @pytest.mark.needs("queries_in_transactions")
 @pytest.mark.parametrize("look", ["scan", "prefix", "count", "count filter"])
 @pytest.mark.parametrize("change", ["insert", "delete", "update"])
-def test_phantoms(look, change, db, filled):
+def test_phantom_reads_are_prevented(look, change, db, filled):
     looks = {
         "scan": lambda tx: sum(doc["n"] for doc in tx.scan("users")),
         "prefix": lambda tx: sum(doc["n"] for doc in tx.scan("users", prefix="u")),
@@ -172,7 +172,7 @@ def test_phantoms(look, change, db, filled):
     assert ("t" in totals) is committed
 
 
-def test_reading_only_sees_one_moment_or_a_conflict(db, filled):
+def test_read_only_transaction_is_consistent_or_conflicts(db, filled):
     filled.put_many([("x", {"n": 1}), ("y", {"n": 1})])
     try:
         with db.transaction() as tx:
@@ -188,7 +188,7 @@ def put(id, n):
     return BatchOperation("put", "users", id=id, fields={"n": n})
 
 
-def test_across_collections_and_reopen(durable):
+def test_commit_across_collections_survives_a_reopen(durable):
     db = durable.open()
     db.create_collection("users").insert("a", {"money": 10})
     db.create_collection("shops").insert("s", {"money": 0})
@@ -213,7 +213,7 @@ def test_several_writes_of_one_document(db, filled):
     assert filled["u0"].fields == {"back": True}
 
 
-def test_operators_inside(db, filled):
+def test_update_operators_in_a_transaction(db, filled):
     with db.transaction() as tx:
         tx.update("users", "u1", {"$inc": {"n": 5}})
         assert tx.get("users", "u1")["n"] == 6
@@ -221,7 +221,7 @@ def test_operators_inside(db, filled):
     assert filled["u1"].fields == {"n": 11}
 
 
-def test_after_its_end_it_refuses(db, filled):
+def test_finished_transaction_rejects_calls(db, filled):
     with db.transaction() as tx:
         tx.get("users", "u0")
     for call in (
@@ -236,7 +236,7 @@ def test_after_its_end_it_refuses(db, filled):
 
 
 @pytest.mark.parametrize("end", ["commit", "rollback"])
-def test_one_that_ended_before_its_first_call_refuses(db, users, end):
+def test_transaction_finished_before_its_first_call_rejects_calls(db, users, end):
     with db.transaction() as tx:
         getattr(tx, end)()
         with pytest.raises(VelocityError, match="transaction"):
@@ -251,14 +251,14 @@ def test_an_empty_transaction(db, filled):
     assert contents(filled) == before
 
 
-def test_many_retries_add_up(db, filled):
+def test_retried_increments_are_not_lost(db, filled):
     filled.put("counter", {"n": 0})
     for turn in range(20):
         while True:
             try:
                 with db.transaction() as tx:
                     n = tx.get("users", "counter")["n"]
-                    if turn % 3 == 0 and n == turn:  # another gets in between, once
+                    if turn % 3 == 0 and n == turn:  # one conflicting write
                         filled.put("counter", {"n": n + 1})
                     tx.put("users", "counter", {"n": n + 1})
                 break
@@ -268,7 +268,7 @@ def test_many_retries_add_up(db, filled):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_own_writes_have_the_version_they_will_have(users, db):
+def test_own_writes_report_their_committed_version(users, db):
     users.put("u1", {"n": 1})
     with db.transaction() as tx:
         assert tx.put("users", "u1", {"n": 2}) == 2
@@ -281,7 +281,7 @@ def test_own_writes_have_the_version_they_will_have(users, db):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_it_finds_with_its_own_writes(db, filled):
+def test_find_sees_own_writes(db, filled):
     with db.transaction() as tx:
         assert [doc.id for doc in tx.find("users", {"kind": "odd"}, "-n")] == ["u5", "u3", "u1"]
         tx.put("users", "u9", {"n": 2.5, "kind": "odd"})
@@ -300,7 +300,7 @@ def test_it_finds_with_its_own_writes(db, filled):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_what_it_found_may_not_have_changed(db, filled):
+def test_change_to_a_query_result_is_a_conflict(db, filled):
     with pytest.raises(ConflictError), db.transaction() as tx:
         total = sum(doc["n"] for doc in tx.find("users"))
         filled.insert("u6", {"n": 6})
@@ -309,7 +309,7 @@ def test_what_it_found_may_not_have_changed(db, filled):
 
 
 @pytest.mark.needs("queries_in_transactions")
-def test_a_collection_made_anew_is_another_one(db, filled):
+def test_commit_fails_if_a_read_collection_was_recreated(db, filled):
     with pytest.raises(NotFoundError, match="dropped"), db.transaction() as tx:
         assert tx.count("users") == 6
         db.drop_collection("users")
@@ -319,7 +319,7 @@ def test_a_collection_made_anew_is_another_one(db, filled):
     assert not len(db["sums"])
 
 
-def test_documents_are_taken_as_the_collection_takes_them(db, users):
+def test_writes_accept_document_objects(db, users):
     users.put("old", {"n": 1})
     with db.transaction() as tx:
         assert tx.put("users", Document("new", {"n": 1})) == 1
@@ -329,12 +329,12 @@ def test_documents_are_taken_as_the_collection_takes_them(db, users):
         assert tx.insert("users", Document("third", {"n": 3})) == 1
         with pytest.raises(NotFoundError):
             tx.replace("users", Document("none", {}))
-        with pytest.raises(SchemaError, match="fields: wants an object, not NoneType"):
+        with pytest.raises(SchemaError, match="fields must be a dict, got NoneType"):
             tx.put("users", "fourth")
     assert {each.id: each["n"] for each in users.values()} == {"new": 1, "old": 2, "third": 3}
 
 
-def test_a_swap_gives_what_the_collections_does(db, users):
+def test_compare_and_swap_returns_the_same_result_as_on_a_collection(db, users):
     users.put("a", {"n": 1})
     with db.transaction() as tx:
         lost = tx.compare_and_swap("users", "a", {"n": 5}, {"n": 6})
@@ -360,7 +360,7 @@ def test_a_swap_gives_what_the_collections_does(db, users):
     assert again == users.compare_and_swap("a", {"n": 8}, {}) != lost and hash(again) != hash(won)
 
 
-def test_what_it_reads_is_what_the_commit_stores(db, users):
+def test_own_write_reads_back_as_it_is_committed(db, users):
     oslo = timezone(timedelta(hours=1))
     fields = {"t": (1, (2,)), "at": datetime(2026, 1, 2, 3, tzinfo=oslo), "o": {"l": [{}]}}
     with db.transaction() as tx:
@@ -375,7 +375,7 @@ def test_what_it_reads_is_what_the_commit_stores(db, users):
 
 
 @pytest.mark.parametrize("write", ["insert", "put", "update"])
-def test_what_may_not_be_stored_is_refused_at_once_by_its_name(db, filled, write):
+def test_invalid_write_is_rejected_immediately_and_identified(db, filled, write):
     with db.transaction() as tx:
         id = "new" if write == "insert" else "u1"
         for bad in ({"a": {"b": object()}}, {"a": 2**64}, {"a": "x" * (17 << 20)}):

@@ -65,7 +65,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_refused(name, users):
+def test_invalid_update_is_rejected(name, users):
     operators, named = BAD[name]
     users.insert("a", START)
     with pytest.raises(VelocityError, match=named) as caught:
@@ -80,7 +80,7 @@ def test_an_unknown_operator_is_a_query_error(users):
         users.update("a", {"$sett": {"n": 1}})
 
 
-def test_on_an_absent_document(users):
+def test_missing_document_raises_not_found(users):
     with pytest.raises(NotFoundError, match="nobody"):
         users.update("nobody", {"$inc": {"n": 1}})
     assert len(users) == 0
@@ -93,7 +93,7 @@ def test_versions_and_reopen(durable):
     assert durable.reopen()["users"]["a"].fields == {"n": 5}
 
 
-def test_they_keep_the_expiry(users):
+def test_operators_keep_the_expiry(users):
     users.insert("a", {"n": 1}, ttl=1000)
     expires = users["a"].expires
     users.update("a", {"$inc": {"n": 1}})
@@ -102,13 +102,13 @@ def test_they_keep_the_expiry(users):
     assert users["a"].expires > expires
 
 
-def test_on_the_database(db, users):
+def test_database_update_accepts_operators(db, users):
     users.insert("a", {"n": 1})
     assert db.update("users", "a", {"$inc": {"n": 1}}) == 2
     assert users["a"]["n"] == 2
 
 
-def test_lists_and_extremes(users):
+def test_array_min_max_and_current_date_operators(users):
     users.insert("a", {"scores": [3, 1], "best": 3, "tags": ["x"]})
     users.update(
         "a",
@@ -138,14 +138,14 @@ def test_in_a_transaction_and_a_batch(db, users):
     assert users["a"].fields == {"l": [2, 5]}
 
 
-def test_pull_by_a_pattern_and_by_alternatives(users):
+def test_pull_with_a_regex_and_with_or(users):
     users.put("x", {"a": ["xy", 3, "y"], "r": [{"b": 1}, {"b": 2}, {"b": 3}, 1]})
     users.update("x", {"$pull": {"a": re.compile("^x")}})
     users.update("x", {"$pull": {"r": {"$or": [{"b": 1}, {"b": 2, "$nor": [{"c": 1}]}]}}})
     assert users["x"].fields == {"a": [3, "y"], "r": [{"b": 3}, 1]}
 
 
-def test_a_value_inside_itself_is_refused(users):
+def test_circular_value_is_rejected(users):
     users.put("x", {"a": []})
     endless = []
     endless.append(endless)
@@ -154,21 +154,21 @@ def test_a_value_inside_itself_is_refused(users):
         {"$push": {"a": endless}},
         {"$addToSet": {"a": endless}},
     ):
-        with pytest.raises(SchemaError, match="inside itself"):
+        with pytest.raises(SchemaError, match="circular reference|contains itself"):
             users.update("x", update)
     assert users["x"].fields == {"a": []}
 
 
-def test_positions_and_elements_as_filters_have_them(users):
+def test_array_positions_and_elements_follow_filter_rules(users):
     users.put("a", {"list": [1, 2], "nested": [[6], 7, [5]]})
-    with pytest.raises(QueryError, match="a position is wanted"):
+    with pytest.raises(QueryError, match="cannot access field '00' in a list"):
         users.update("a", {"$set": {"list.00": "zero"}})
     users.update("a", {"$pull": {"nested": {"$gte": 6}}})
     assert users["a"].fields == {"list": [1, 2], "nested": [[5]]}
 
 
 @pytest.mark.parametrize("operator", ["$set", "$inc", "$push"])
-def test_an_id_is_not_changed(operator, users):
+def test_id_cannot_be_changed(operator, users):
     users.put("a", START)
     with pytest.raises(QueryError, match="a document's id cannot be changed"):
         users.update("a", {operator: {"_id": 1}})
@@ -191,7 +191,7 @@ def test_an_id_is_not_changed(operator, users):
         ("$pop", 1),
     ],
 )
-def test_a_path_through_what_holds_nothing_is_refused(users, operator, argument, path):
+def test_path_through_a_scalar_is_rejected(users, operator, argument, path):
     fields = {"n": 5, "none": None, "list": [1], "text": "ab"}
     users.put("a", fields)
     with pytest.raises(QueryError, match=rf"\{operator} '{path}': "):
@@ -201,7 +201,7 @@ def test_a_path_through_what_holds_nothing_is_refused(users, operator, argument,
     assert users["a"] == fields
 
 
-def test_what_could_be_there_and_is_not(users):
+def test_removing_a_missing_path_changes_nothing(users):
     fields = {"o": {}, "list": [1]}
     users.put("a", fields)
     users.update(
@@ -217,7 +217,7 @@ def test_what_could_be_there_and_is_not(users):
 
 
 @pytest.mark.needs("atomic")
-def test_a_document_is_set_with_its_own_id(db, users):
+def test_set_accepts_the_unchanged_id(db, users):
     users.put("a", {"n": 1})
     [found] = users.aggregate([])
     found["n"] = 2
@@ -229,7 +229,7 @@ def test_a_document_is_set_with_its_own_id(db, users):
         tx.update("users", "a", {"$set": {**found, "n": tx.get("users", "a")["n"] + 1}})
     assert users["a"].fields == {"n": 5}
     for change in (users.update, lambda id, update: users.find_one_and_update({"_id": id}, update)):
-        with pytest.raises(QueryError, match="cannot be changed: 'a' to 'b'"):
+        with pytest.raises(QueryError, match=r"cannot be changed \(from 'a' to 'b'\)"):
             change("a", {"$set": {"_id": "b"}})
 
 
@@ -250,8 +250,8 @@ AMOUNTS = [1, -1, True, 0.5, 2**63 - 1, 2**70, float("-inf"), "x", None]
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize("amount", AMOUNTS, ids=repr)
-def test_short_updates_do_what_long_ones_do(amount, scratch):
-    """The core itself makes those of $set and $inc alone."""
+def test_fast_path_agrees_with_the_general_update(amount, scratch):
+    """The core applies updates that have only $set and $inc; Python applies the others."""
     db = scratch.open()
     users = db.create_collection("users")
     claim = partial(users.find_one_and_update, {"k": 1})

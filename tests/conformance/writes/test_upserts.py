@@ -1,4 +1,4 @@
-"""find_one_and_update with upsert: what is inserted, and that it is one step with the search."""
+"""find_one_and_update with upsert: what is inserted, atomically with the search."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from velocity import DuplicateKeyError, QueryError, UniqueError
 pytestmark = pytest.mark.needs("atomic")
 
 
-def test_equalities_of_any_type_are_taken_over(users):
+def test_equality_conditions_are_copied_into_the_new_document(users):
     for wanted in ("x", ["a", "b"], {"a": 1}, None, {"$eq": [1]}, {"$in": ["one"]}):
         for _ in range(3):
             found = users.find_one_and_update({"key": wanted}, {"$inc": {"n": 1}}, upsert=True)
@@ -25,13 +25,13 @@ def test_equalities_of_any_type_are_taken_over(users):
     )
 
 
-def test_what_is_no_equality_is_not(users):
+def test_other_conditions_are_not_copied(users):
     filter = {"a": re.compile("x"), "b": {"$gt": 1}, "c": {"$in": [1, 2]}, "$and": [{"d": 4}]}
     assert users.find_one_and_update(filter, {"e": 5}, upsert=True).fields == {"d": 4, "e": 5}
     assert users.find_one_and_update({"a": {"$ne": 1}, "z": 0}, {}, upsert=True).fields == {"z": 0}
 
 
-def test_an_id_that_is_there_and_does_not_match_is_taken(users):
+def test_existing_id_that_does_not_match_is_a_duplicate(users):
     users.put("x", {"state": "running"})
     with pytest.raises(DuplicateKeyError, match="'x'"):
         users.find_one_and_update({"_id": "x", "state": "waiting"}, {"n": 1}, upsert=True)
@@ -40,13 +40,13 @@ def test_an_id_that_is_there_and_does_not_match_is_taken(users):
     assert (made.id, made.version, made.fields) == ("y", 1, {"state": "waiting", "n": 1})
 
 
-def test_the_document_before_an_insert_is_none(users):
+def test_return_new_false_returns_none_on_insert(users):
     assert users.find_one_and_update({"a": 1}, {"b": 2}, upsert=True, return_new=False) is None
     assert [each.fields for each in users.values()] == [{"a": 1, "b": 2}]
 
 
 @pytest.mark.parametrize("unique", cases([None, False, True], unique_indexes=[True]))
-def test_of_many_at_once_one_inserts(users, unique):
+def test_concurrent_upserts_insert_once(users, unique):
     if unique is not None:
         users.create_index("key", unique=unique)
 
@@ -61,7 +61,7 @@ def test_of_many_at_once_one_inserts(users, unique):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_value_of_a_document_that_does_not_match(users):
+def test_unique_key_of_a_non_matching_document_is_a_violation(users):
     users.create_index("email", unique=True)
     users.put("a", {"email": "e", "state": "old"})
     with pytest.raises(UniqueError, match="'e'"):
@@ -69,8 +69,8 @@ def test_a_unique_value_of_a_document_that_does_not_match(users):
     assert len(users) == 1
 
 
-def test_writers_that_never_rest_do_not_keep_it_from_its_end(users):
-    """The search goes through all documents; each takes longer than one write."""
+def test_continuous_writes_do_not_starve_an_upsert(users):
+    """The query is a full collection scan, so each attempt takes longer than one write."""
     users.put_many((f"u{n}", {"name": f"n{n}"}) for n in range(20_000))
     stop = threading.Event()
 
@@ -87,15 +87,15 @@ def test_writers_that_never_rest_do_not_keep_it_from_its_end(users):
         join(writer)
 
 
-def test_equalities_that_look_like_conditions(users):
+def test_eq_and_single_element_all_are_equalities(users):
     for wanted in ({"$eq": {"$x": 1}}, {"$all": [3]}):
         for _ in range(3):
             found = users.find_one_and_update({"key": wanted}, {"$inc": {"n": 1}}, upsert=True)
         assert found["n"] == 3, wanted
 
 
-def test_equalities_that_contradict(users):
-    with pytest.raises(QueryError, match="'k' is wanted to be 7 and 8"):
+def test_contradictory_equalities_are_rejected(users):
+    with pytest.raises(QueryError, match=r"conflicting values for 'k' \(7 and 8\)"):
         users.find_one_and_update({"k": 7, "$and": [{"k": 8}]}, {"$inc": {"n": 1}}, upsert=True)
     assert len(users) == 0
 
@@ -109,13 +109,13 @@ def test_equalities_that_contradict(users):
         {"key": {"$all": [1, 1]}},
     ],
 )
-def test_one_alternative_is_an_equality(users, filter):
+def test_or_with_one_branch_is_an_equality(users, filter):
     for _ in range(3):
         found = users.find_one_and_update(filter, {"$inc": {"n": 1}}, upsert=True)
     assert found.fields == {"key": 1, "n": 3} and len(users) == 1
 
 
-def test_of_several_alternatives_none_is_inserted(users):
+def test_or_with_several_branches_is_not_copied(users):
     filter = {"$or": [{"key": 1}, {"key": 2}], "$nor": [{"a": 1}]}
     assert users.find_one_and_update(filter, {"n": 1}, upsert=True).fields == {"n": 1}
 
@@ -128,7 +128,7 @@ def test_of_several_alternatives_none_is_inserted(users):
         {"key": {"$eq": 1, "$all": [2]}},
     ],
 )
-def test_two_values_of_one_field_are_refused(users, filter):
-    with pytest.raises(QueryError, match="'key' is wanted to be 1 and 2"):
+def test_two_values_for_one_field_are_rejected(users, filter):
+    with pytest.raises(QueryError, match=r"conflicting values for 'key' \(1 and 2\)"):
         users.find_one_and_update(filter, {"n": 1}, upsert=True)
     assert len(users) == 0

@@ -1,4 +1,4 @@
-"""Scans give each document as it is when it is reached, however far they have read ahead."""
+"""A scan yields the current state of each document, regardless of readahead."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def filled(db, **more):
     return jobs
 
 
-# What is iterated, and what each turn gives of a document: its id and its state, where there is one.
+# Each iterator yields (id, state); the state is None when only ids are iterated.
 WAYS = {
     "scan": lambda db: ((doc.id, doc["state"]) for doc in db["jobs"].scan()),
     "scan with a limit": lambda db: (
@@ -36,7 +36,7 @@ WAYS = {
 @pytest.mark.parametrize(
     "way", cases(WAYS, atomic=["transaction"], queries_in_transactions=["transaction"])
 )
-def test_what_changes_ahead_is_given_as_it_is_when_reached(way, store):
+def test_scan_sees_changes_ahead_of_it(way, store):
     db = store.open()
     jobs = filled(db)
     seen, state = [], "new"
@@ -53,7 +53,7 @@ def test_what_changes_ahead_is_given_as_it_is_when_reached(way, store):
     assert seen == list(jobs)
 
 
-def test_backwards_too(db):
+def test_reverse_scan_sees_changes_ahead_of_it(db):
     jobs = filled(db)
     seen = []
     for doc in jobs.scan(reverse=True):
@@ -71,7 +71,7 @@ def test_backwards_too(db):
 @pytest.mark.parametrize(
     "way", cases(WAYS, atomic=["transaction"], queries_in_transactions=["transaction"])
 )
-def test_what_expires_ahead_is_not_given(way, db):
+def test_scan_skips_documents_that_expire_ahead_of_it(way, db):
     jobs = filled(db)
     jobs.put_many(((f"j{n:04}", {"state": "short"}) for n in range(5, COUNT)), ttl=0.2)
     given = WAYS[way](db)
@@ -80,7 +80,7 @@ def test_what_expires_ahead_is_not_given(way, db):
     assert [id for id, _ in given] == ["j0001", "j0002", "j0003", "j0004"]
 
 
-def test_each_write_of_a_loop_over_its_own_scan(db):
+def test_loop_can_write_each_document_of_its_own_scan(db):
     jobs = filled(db)
     for doc in jobs.scan():
         jobs.update(doc.id, {"n": doc["n"] + 1})
@@ -90,7 +90,7 @@ def test_each_write_of_a_loop_over_its_own_scan(db):
     assert len(jobs) == 0
 
 
-def test_a_scan_ends_with_its_database_or_collection(scratch):
+def test_scan_raises_after_drop_or_close(scratch):
     db = scratch.open()
     jobs = filled(db)
     scans = jobs.scan(), iter(jobs)
@@ -114,9 +114,9 @@ def test_threads_share_a_scan(db):
 
 
 @pytest.mark.needs("direct_writes", "same_process")  # other scans read pages ahead
-def test_nothing_older_than_the_call_beside_a_writer(db):
+def test_scan_never_returns_stale_documents_during_concurrent_writes(db):
     jobs = filled(db)
-    finished = [0]  # turns in which the writer has written every document
+    finished = [0]  # rounds in which the writer has written every document
     done = threading.Event()
 
     def work(thread):
@@ -141,7 +141,7 @@ def test_nothing_older_than_the_call_beside_a_writer(db):
 
 
 @pytest.mark.needs("large_writes")
-def test_large_documents_are_read_ahead_in_small_numbers(db):
+def test_scan_returns_all_large_documents(db):
     files = db.create_collection("files")
     files.put_many((f"f{n:03}", {"data": bytes(200_000)}) for n in range(100))
     assert [doc.id for doc in files.scan()] == list(files)
@@ -155,7 +155,7 @@ def test_large_documents_are_read_ahead_in_small_numbers(db):
         atomic=["transaction"],
     ),
 )
-def test_asyncio(kind, store):
+def test_async_scan_sees_changes_ahead_of_it(kind, store):
     async def main():
         async with store.open_async() as db:
             jobs = await db.create_collection("jobs")

@@ -1,4 +1,5 @@
-"""Databases that the garbage collector finds: it empties objects of a cycle in an order of its own before they go."""
+"""Databases freed by the garbage collector, which clears the objects of a cycle in
+arbitrary order."""
 
 from __future__ import annotations
 
@@ -9,10 +10,10 @@ from velocity._core.engine import Engine
 from velocity._core.filter import Filter
 
 
-def test_a_partial_index_of_a_database_in_a_cycle():
-    """The index's filter, once emptied, took the collection's names for its own and freed them, so that closing the
-    database freed them again; and it went while the database still used it. Free-threaded interpreters did that always.
-    """
+def test_collecting_a_database_with_a_partial_index_does_not_crash():
+    """Once cleared, the index filter treated the collection's name dictionary as its own and freed
+    it, so closing the database freed it again. The filter was also freed while the database still
+    used it. Free-threaded interpreters always triggered this."""
     for n in range(20):
         db = velocity.open()
         users = db.create_collection("users")
@@ -24,11 +25,12 @@ def test_a_partial_index_of_a_database_in_a_cycle():
         gc.collect()
 
 
-def test_the_collector_does_not_see_the_filter_of_an_index():
-    """What it does not see from the engine it takes for used, and does not empty."""
+def test_index_filter_is_hidden_from_the_garbage_collector():
+    """The collector treats objects that the engine hides from it as alive, and does not
+    clear them."""
     others = {
         id(o): o for o in gc.get_objects() if isinstance(o, Filter)
-    }  # of tests before, not collected yet
+    }  # left by earlier tests and not collected yet
     with velocity.open() as db:
         users = db.create_collection("users")
         users.create_index(["name"], where={"age": {"$gt": 1}})
@@ -38,7 +40,7 @@ def test_the_collector_does_not_see_the_filter_of_an_index():
         assert not [o for o in gc.get_referrers(filters) if isinstance(o, Engine)]
 
 
-def test_the_filters_of_a_dropped_collection_go():
+def test_index_filters_are_freed_with_their_collection():
     others = {id(o): o for o in gc.get_objects() if isinstance(o, Filter)}
     with velocity.open() as db:
         for _ in range(20):

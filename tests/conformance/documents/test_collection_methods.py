@@ -17,7 +17,7 @@ def test_create_returns_the_collection(db):
     assert db["users"].get("a").fields == {"n": 1}
 
 
-def test_create_twice_is_refused(db):
+def test_create_rejects_an_existing_name(db):
     db.create_collection("users").insert("a", {})
     with pytest.raises(DuplicateKeyError, match="users"):
         db.create_collection("users")
@@ -35,7 +35,7 @@ def test_list_is_sorted(db):
     assert db.list_collections() == sorted(["b", "a", "ä", "B", "zeta", "c"])
 
 
-def test_absent_collections(db):
+def test_missing_collection_raises_not_found(db):
     for call in (
         lambda: db.collection("users"),
         lambda: db["users"],
@@ -59,7 +59,7 @@ def test_drop(db):
 
 
 @pytest.mark.needs("atomic")
-def test_a_handle_of_a_dropped_collection(db):
+def test_handle_of_a_dropped_collection_raises_not_found(db):
     users = db.create_collection("users")
     users.insert("a", {"n": 1})
     doc = users.get("a")
@@ -81,7 +81,7 @@ def test_a_handle_of_a_dropped_collection(db):
     assert doc.fields == {"n": 1}
 
 
-def test_a_handle_stays_dropped_when_the_name_comes_back(db):
+def test_handle_stays_invalid_when_the_name_is_reused(db):
     old = db.create_collection("users")
     old.insert("a", {"n": 1})
     db.drop_collection("users")
@@ -93,7 +93,7 @@ def test_a_handle_stays_dropped_when_the_name_comes_back(db):
     assert contents(new) == {"b": (1, {})}
 
 
-def test_collections_do_not_mix(db):
+def test_collections_are_isolated(db):
     one, two = db.create_collection("one"), db.create_collection("two")
     one.insert("a", {"n": 1})
     two.insert("a", {"n": 2})
@@ -131,7 +131,7 @@ def test_drop_and_create_again_survives_a_reopen(durable):
     assert contents(durable.reopen()["users"]) == {"u7": (1, {"round": "last"})}
 
 
-def test_levels_survive_a_reopen(durable):
+def test_consistency_levels_survive_a_reopen(durable):
     db = durable.open()
     for level in Consistency:
         db.create_collection(level.value, consistency=level)
@@ -141,14 +141,14 @@ def test_levels_survive_a_reopen(durable):
 
 
 @pytest.mark.parametrize("name", ["", 5, None, b"users", "\ud800", "x" * 100_000], ids=repr)
-def test_names_that_may_not_be(name, db):
+def test_invalid_collection_name_is_rejected(name, db):
     with pytest.raises((VelocityError, TypeError)) as caught:
         db.create_collection(name)
     assert isinstance(caught.value, (ValueError, TypeError))
     assert db.list_collections() == []
 
 
-def test_an_unknown_level_is_refused(db):
+def test_unknown_consistency_level_is_rejected(db):
     with pytest.raises(ConfigError, match="sometimes"):
         db.create_collection("users", consistency="sometimes")
     assert db.list_collections() == []
@@ -159,11 +159,11 @@ def test_an_unknown_level_is_refused(db):
     ["a", "a" * 100, "user data", "ü/ö", "..", "\N{PILE OF POO}", "line\nbreak", "nul\0"],
     ids=ascii,
 )
-def test_any_sensible_name(name, durable):
+def test_unusual_name_survives_a_reopen_or_is_rejected(name, durable):
     db = durable.open()
     try:
         db.create_collection(name).insert("a", {"n": 1})
-    except VelocityError as error:  # a stricter rule must say so
+    except VelocityError as error:  # a backend with stricter rules must raise
         assert isinstance(error, ValueError)
         assert db.list_collections() == []
         return

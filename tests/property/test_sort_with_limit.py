@@ -1,5 +1,5 @@
-"""The first documents in an order, page by page, with and without indexes and cached columns: what plain
-sorting of the fields gives."""
+"""Sorted queries with a limit agree with sorting in Python, page by page, with and without indexes
+and cached columns."""
 
 from __future__ import annotations
 
@@ -34,7 +34,8 @@ VALUES = {
 
 
 def keys(documents, descending):
-    """How the values stand in the order: a list by its least or greatest element, an empty one first."""
+    """Return the sort keys. An array sorts by its least or greatest element, and an empty one
+    first."""
 
     def key(value):
         if value == []:
@@ -52,20 +53,20 @@ def keys(documents, descending):
 @given(
     seed=st.integers(0, 2**32), index=st.sampled_from([None, "k", "g"]), descending=st.booleans()
 )
-def test_pages_are_the_whole_in_order(kind, seed, index, descending):
+def test_pages_concatenate_to_the_sorted_result(kind, seed, index, descending):
     chance = Random(seed)
     with velocity.open() as db:
         c = db.create_collection("c")
         if index:
             c.create_index(index)
-        for _ in range(2):  # the second time some are changed, and columns follow
+        for _ in range(2):  # the second round changes some documents, which updates the columns
             for n in chance.sample(range(COUNT), COUNT if not len(c) else 40):
                 value = VALUES[kind](chance)
                 c.put(f"d{n}", {"g": n % 3} | ({} if value is ... else {"k": value}))
             for filter in ({}, {"g": 1}, {"g": {"$gte": 1}}):
                 whole = sorted(keys(c.find(filter), descending), reverse=descending)
                 size = chance.choice([1, 7, 60])
-                for _ in range(3):  # columns are kept from the second read on
+                for _ in range(3):  # columns are cached from the second read on
                     pages = [
                         list(c.find(filter, "-k" if descending else "k", limit=size, offset=at))
                         for at in range(0, len(whole), size)
@@ -75,8 +76,8 @@ def test_pages_are_the_whole_in_order(kind, seed, index, descending):
                     assert keys(found, descending) == whole
 
 
-def test_beside_writers_nothing_comes_before_what_stays():
-    """One document keeps 50. Others go to and fro between 100 and 0, and 0 is never the first."""
+def test_top_result_is_correct_during_concurrent_writes():
+    """One document stays at 50 while others alternate between 100 and 0, so 0 is never the top."""
     with velocity.open() as db:
         c = db.create_collection("c")
         c.put_many((f"d{n}", {"k": 0}) for n in range(2000))
@@ -101,7 +102,7 @@ def test_beside_writers_nothing_comes_before_what_stays():
         run_threads(work, 3)
 
 
-def test_the_expired_are_not_among_the_first():
+def test_top_result_excludes_expired_documents():
     with velocity.open() as db:
         c = db.create_collection("c")
         c.put_many((f"d{n}", {"k": n}) for n in range(500))
