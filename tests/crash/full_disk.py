@@ -1,6 +1,6 @@
-"""Fill the small file system that a directory lies on, overwrite, delete, and go on.
+"""Fill a small file system, then check that deletes and overwrites still succeed.
 
-Run by test_full_disk.py, in a process that has the file system to itself.
+test_full_disk.py runs this script in a process that has the file system to itself.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ SIZE = 20_000
 
 
 def fill(users, first: int) -> int:
-    """Insert until the disk is full; the number of the first document that did not fit."""
+    """Insert until the disk is full. Return the number of the first rejected document."""
     for n in range(first, first + 10_000):
         try:
             users.insert(f"u{n:05}", {"n": n, "x": bytes(SIZE)})
         except StorageError as error:
             assert "No space left" in str(error), error
             return n
-    raise AssertionError("the disk is never full")
+    raise AssertionError("the disk never became full")
 
 
 def main(directory: str, mode: str) -> None:
@@ -31,7 +31,7 @@ def main(directory: str, mode: str) -> None:
         users = db.create_collection("users")
         count = fill(users, 0)
         assert count * SIZE > 8_000_000
-        for n in range(count // 2):  # deletes are the way out, and always fit
+        for n in range(count // 2):  # deletes free space, so they must always succeed
             assert users.delete(f"u{n:05}")
         for n in range(2000):
             users.put(f"u{count - 1 - n % 50:05}", {"n": n, "x": bytes(SIZE)})

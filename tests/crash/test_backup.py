@@ -1,4 +1,4 @@
-"""Backups beside writers, under damage, kills and a full disk."""
+"""Backups under concurrent writes, corruption, SIGKILL and a full disk."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from support.waiting import DEADLINE, eventually, join
 from velocity import CorruptionError, StorageError
 
 DOCUMENTS = 400
-MANY = 20_000  # a backup goes through them in several slices
+MANY = 20_000  # enough that a backup scans them in several slices
 
 
 def write_history(db, batches):
-    """Batches of which each moves on a document of each collection, and deletes or makes one."""
+    """Write batches that each update a document per collection, and delete or create one."""
     for n in batches:
         id, other = f"d{n % DOCUMENTS}", f"t{n % 50}"
         operations = [velocity.BatchOperation("put", name, id=id, fields={"n": n}) for name in "ab"]
@@ -38,8 +38,8 @@ def write_history(db, batches):
         db.batch(operations)
 
 
-def check_moment(db):
-    """The database is as it was after one of the batches."""
+def check_snapshot(db):
+    """Check that the state is the result of a prefix of the batches. Return the last one."""
     a, b = db["a"], db["b"]
     values = {d.id: d["n"] for d in b.scan()}
     last = max(values.values())
@@ -56,7 +56,7 @@ def check_moment(db):
 @pytest.mark.parametrize(
     ("mode", "sync"), [("memory-only", False), ("memory-first", False), ("persistent", True)]
 )
-def test_a_backup_beside_writers_is_one_moment(mode, sync, tmp_path):
+def test_backup_during_writes_is_a_consistent_snapshot(mode, sync, tmp_path):
     directory = None if mode == "memory-only" else tmp_path / "data"
     stop, chain, last = threading.Event(), [], 0
     numbers = itertools.takewhile(lambda n: not stop.is_set(), itertools.count(1))
@@ -79,7 +79,7 @@ def test_a_backup_beside_writers_is_one_moment(mode, sync, tmp_path):
     for n in range(1, 5):
         velocity.restore(chain[:n], tmp_path / f"new{n}")
         with velocity.open(tmp_path / f"new{n}") as db:
-            moment = check_moment(db)
+            moment = check_snapshot(db)
         assert moment > last
         last = moment
 
@@ -91,7 +91,7 @@ def small_backup(path):
         db.backup(path)
 
 
-def test_each_flipped_bit_is_found(tmp_path):
+def test_verify_detects_every_bit_flip(tmp_path):
     file, new = tmp_path / "a.vdb", tmp_path / "new"
     small_backup(file)
     whole = file.read_bytes()
@@ -106,7 +106,7 @@ def test_each_flipped_bit_is_found(tmp_path):
             assert not new.exists()
 
 
-def test_a_backup_that_is_cut_off_or_longer_is_found(tmp_path):
+def test_verify_detects_truncated_or_extended_backup(tmp_path):
     file = tmp_path / "a.vdb"
     small_backup(file)
     whole = file.read_bytes()
@@ -134,7 +134,7 @@ print("done", flush=True)
 
 
 def run_and_kill(code, *arguments, after):
-    """Whether it was killed before it was done."""
+    """Return whether the process was killed before it finished."""
     process = Program([sys.executable, "-c", code, *arguments], stdout=subprocess.PIPE)
     process.stdout.readline()
     try:
@@ -147,7 +147,7 @@ def run_and_kill(code, *arguments, after):
     return not rest
 
 
-def test_a_killed_backup_leaves_the_one_before(tmp_path):
+def test_killed_backup_keeps_the_previous_file(tmp_path):
     file, chance = tmp_path / "a.vdb", random.Random(1)
     for _ in range(8):
         assert run_and_kill(BACKUPS, str(file), after=chance.uniform(0.001, 0.2))
@@ -159,7 +159,7 @@ def test_a_killed_backup_leaves_the_one_before(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_killed_restore_can_be_run_again(tmp_path):
+def test_killed_restore_can_be_repeated(tmp_path):
     file, chance = tmp_path / "a.vdb", random.Random(2)
     with velocity.open() as db:
         db.create_collection("a").put_many((f"u{n}", {"n": n}) for n in range(30_000))
@@ -173,7 +173,7 @@ def test_a_killed_restore_can_be_run_again(tmp_path):
                 velocity.restore(file, new)
                 break
         else:
-            longest *= 0.7  # until it hits restores on the quickest machine, too
+            longest *= 0.7  # until the kill interrupts a restore, even on a fast machine
         with velocity.open(new, create=False) as db:
             assert len(db["a"]) == 30_000
         assert "restore.tmp" not in os.listdir(new)
@@ -182,8 +182,8 @@ def test_a_killed_restore_can_be_run_again(tmp_path):
             break
 
 
-def test_a_full_disk_leaves_what_was_there(tmp_path):
-    """The limit of a file's size stands for it: a write fails in the middle in the same way."""
+def test_full_disk_keeps_the_previous_backup(tmp_path):
+    """A file size limit simulates the full disk: both make a write fail partway."""
     file = tmp_path / "a.vdb"
     small_backup(file)
     before = file.read_bytes()

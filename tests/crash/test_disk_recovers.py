@@ -21,7 +21,7 @@ PAGE = os.sysconf("SC_PAGE_SIZE")
 
 @contextmanager
 def file_calls(watcher):
-    """Call watcher(point, path, errno) after each call on files."""
+    """Call watcher(point, path, errno) after each file system call."""
     engine.file_watch(lambda point, path, to, done, error: done and watcher(point, path, error))
     try:
         yield
@@ -47,7 +47,7 @@ def test_preallocation_gives_up_when_writes_fail(error, persistent):
     def count(point, path, code):
         if code:
             failures.append(point)
-        if len(failures) > 1000:  # a retry loop without a limit: let it end
+        if len(failures) > 1000:  # stop an unbounded retry loop
             engine.fault_clear()
 
     with file_calls(count):
@@ -60,7 +60,7 @@ def test_preallocation_gives_up_when_writes_fail(error, persistent):
     assert users.put("after", {}) == 1
 
 
-def test_a_mapping_that_keeps_losing_stores_raises(persistent):
+def test_mapped_write_that_keeps_failing_raises(persistent):
     db = persistent.open()
     users = db.create_collection("users")
     users.put("a", {})
@@ -71,14 +71,17 @@ def test_a_mapping_that_keeps_losing_stores_raises(persistent):
         if point == "write" and path == str(segment) and len(losses) < 1000:
             losses.append(os.truncate(segment, PAGE))
 
-    with file_calls(lose_pages), pytest.raises(StorageError, match="mapped file"):
+    with (
+        file_calls(lose_pages),
+        pytest.raises(StorageError, match="write to the memory-mapped log"),
+    ):
         users.put("b", {"data": os.urandom(100_000)})
     assert users.put("c", {"data": os.urandom(100_000)}) == 1
     assert set(persistent.reopen()["users"]) == {"a", "c"}
 
 
 @pytest.mark.parametrize("error", [errno.ENOSPC, errno.EIO], ids=errno.errorcode.get)
-def test_a_segment_that_cannot_be_shortened_is_sealed(error, persistent, small_segments):
+def test_segment_is_sealed_when_truncation_fails(error, persistent, small_segments):
     db = persistent.open()
     with fault("truncate", error):
         users = with_garbage(db)
@@ -91,7 +94,7 @@ def test_a_segment_that_cannot_be_shortened_is_sealed(error, persistent, small_s
     assert contents(persistent.open()["users"]) == expected
 
 
-def test_synced_writes_continue_while_the_manifest_has_no_room(
+def test_synced_writes_continue_while_the_manifest_cannot_be_stored(
     persistent, small_segments, tmp_path
 ):
     db = persistent.open(sync_writes=True)
@@ -112,7 +115,7 @@ def test_synced_writes_continue_while_the_manifest_has_no_room(
     assert len(persistent.reopen()["users"]) == 50
 
 
-def test_a_manifest_entry_counts_without_its_slot(persistent):
+def test_manifest_entry_is_valid_without_its_watermark_slot(persistent):
     db = persistent.open()
     with fault("write", errno.ENOSPC, after=1):
         users = db.create_collection("users")
@@ -145,7 +148,7 @@ def test_health_recovers_in_an_idle_database(tmp_path):
             assert db["users"].put("u0", {}) == 4
 
 
-def test_health_stays_bad_while_the_disk_is_full(persistent):
+def test_health_check_keeps_failing_while_the_disk_is_full(persistent):
     db = persistent.open()
     users = with_garbage(db)
     probes = []

@@ -1,6 +1,7 @@
-"""Each call on files in turn fails, in a made-up life of a database: see support/crash/faulty_run.py for what must hold.
+"""Each file system call of a random workload fails in turn, followed by a simulated power loss.
 
-A few calls of each kind in the normal run, every one with --crash-calls=all. Each is followed by power loss, too.
+support/crash/faulty_run.py lists the invariants. The normal run samples a few calls of each kind,
+and --crash-calls=all covers every call.
 """
 
 from __future__ import annotations
@@ -32,13 +33,13 @@ FAULTS = [
 ]
 LASTING = ("once", "step", "reopened")
 STEPS = 25
-CRASHES = 3  # crash states of each run with a fault
+CRASHES = 3  # crash states checked for each run with a fault
 SAMPLED = 1  # calls of each kind that fail in the normal run
-CALLS_MAX = 120  # about as many calls of a kind as a run makes: the sample is taken from them
+CALLS_MAX = 120  # roughly the calls of one kind in a run; the sample is drawn from these
 
 
 def make_run(root, mode, sync, seed, fault, where, chance):
-    """One run with a fault, and some crashes of it. Whether the fault was met."""
+    """Run the workload with a fault, and check some crash states. Return whether it fired."""
     root.mkdir()
     run = None
     try:
@@ -56,11 +57,13 @@ def make_run(root, mode, sync, seed, fault, where, chance):
     return run.fired
 
 
-@pytest.mark.timeout(0)  # with all calls: as long as they ask for
-@pytest.mark.parametrize("sync", [False, True], ids=["behind", "sync"])
+@pytest.mark.timeout(0)  # --crash-calls=all has no time limit
+@pytest.mark.parametrize("sync", [False, True], ids=["async", "sync"])
 @pytest.mark.parametrize("mode", DURABLE)
 @pytest.mark.parametrize("fault", FAULTS, ids=str)
-def test_each_call(fault, mode, sync, small_segments, crash_options, tmp_path):
+def test_database_survives_failure_of_each_file_call(
+    fault, mode, sync, small_segments, crash_options, tmp_path
+):
     where = f"--crash-seed={crash_options.seed}"
     seed = f"{crash_options.seed}/{mode}/{sync}"
     chance = random.Random(f"{seed} {fault}")

@@ -1,9 +1,11 @@
-"""Every bit of every file of a small database flipped, and every file cut at every length.
+"""Flip every bit of every file of a small database, and truncate every file at every length.
 
-What may follow is said for each place by `what_is_at`: verify must find it, and opening must refuse or every read be right
-or refused; or it lies in a range that is never read, and then both must be as if nothing had happened.
+`expected_outcome` classifies each offset. Either verify must report the corruption, and open must
+fail or every read must be correct or raise. Or the offset is never read, and both verify and open
+must behave as if the file were intact.
 
-verify looks at every bit in every run. Opening is tried for a sample, for all of them with --damage=all.
+verify checks every bit in every test run. Open is checked for a sample, or for every bit with
+--damage=all.
 """
 
 from __future__ import annotations
@@ -20,44 +22,46 @@ from velocity import CorruptionError
 from velocity._core import engine
 from velocity._core.testing import storage
 
-HEADER, SLOTS = 128, range(64, 96)  # of a segment; in it the watermark slots
+HEADER, SLOTS = 128, range(64, 96)  # a segment's header size, and its watermark slots
 MANIFEST_SLOTS = range(32, 64)
 LENGTH = 4  # bytes of a frame's length
 
-HELP = "a run, or the list of them: reported, and done without"
-SYNCED = "reported, and never served wrong"
+RUN_FILE = "a run or the run manifest: reported, and rebuilt"
+SYNCED = "reported, and reads never return wrong data"
 REFUSED = "reported, and the database is not opened"
-TAIL = "a frame that no sync promised, or the length behind the last: cut off as a torn tail"
+TAIL = "an unsynced frame, or the length after the last frame: truncated as a torn tail"
 UNREAD = {
-    "LOCK": "the lock is the flock, the text is for people",
+    "LOCK": "the lock is the flock, the text is only informational",
     "SESSIONS": "opening replaces it, and the next backup is a full one",
-    "runs": "opening does without; verify reads them when the database was closed",
-    "slots": "a watermark slot whose checksum is wrong counts for nothing, the other one is older",
-    "zeros": "allocated ahead of the log, behind a zero length",
-    "prepared": "a segment made ready: no manifest lists it and its header is all zero",
+    "runs": "open does not need them; verify only reads them after a clean close",
+    "slots": "a watermark slot with a wrong checksum is ignored, and the older one is used",
+    "zeros": "preallocated log space, after a zero length",
+    "prepared": "a preallocated segment: no manifest lists it and its header is all zero",
 }
 
 
-class Sound:
-    """A directory that is whole, what its documents are, and a copy of it to be damaged."""
+class IntactDirectory:
+    """A copy of an intact data directory to corrupt, and the documents that it holds."""
 
     def __init__(self, mode, directory, acceptable, synced):
         self.mode, self.directory = mode, directory
-        self.acceptable = acceptable  # the last one: all of it; before: without what was not synced
+        self.acceptable = (
+            acceptable  # the last state is complete; earlier ones lack unsynced writes
+        )
         (directory / "LOCK").write_bytes(b"12345\n" if synced else b"")
         self.files = {path.name: path.read_bytes() for path in sorted(directory.iterdir())}
-        self.synced = synced  # bytes of the segment that is not sealed, by its name
+        self.synced = synced  # name of the active segment -> its synced bytes
         self.used = {name: used_size(directory / name) for name in synced}
 
-    def what_is_at(self, name, place, cut=False):
-        """What must follow of a bit flipped at `place`, or of the file cut there."""
+    def expected_outcome(self, name, place, cut=False):
+        """Return the required outcome of a bit flip or a truncation at offset `place`."""
         killed = bool(self.synced)
         if name == "MANIFEST":
             return UNREAD["slots"] if place in MANIFEST_SLOTS and not cut else REFUSED
         if name in ("LOCK", "SESSIONS"):
             return UNREAD[name]
         if name == "RUNS" or name.endswith(".run"):
-            return UNREAD["runs"] if killed else HELP
+            return UNREAD["runs"] if killed else RUN_FILE
         if not any(self.files[name][:HEADER]):
             return UNREAD["prepared"]
         if not cut and place in SLOTS:
@@ -67,7 +71,7 @@ class Sound:
         if name not in self.synced:
             return SYNCED
         if place < self.synced[name]:
-            return REFUSED  # opening walks it
+            return REFUSED  # open replays it
         return TAIL if place < self.used[name] + (0 if cut else LENGTH) else UNREAD["zeros"]
 
     def restore(self):
@@ -81,7 +85,7 @@ class Sound:
         path = self.directory / name
         path.write_bytes(data)
         report = velocity.verify(self.directory)
-        if kind in (HELP, SYNCED, REFUSED):
+        if kind in (RUN_FILE, SYNCED, REFUSED):
             found = [re.fullmatch(r"(.*) offset (\d+): .+", error) for error in report.errors]
             assert len(found) == 1, report.errors
             assert any(m[1] == str(path) and int(m[2]) <= place for m in found), report.errors
@@ -99,7 +103,7 @@ class Sound:
             db = store.open()
         except CorruptionError as error:
             assert kind in (REFUSED, SYNCED), kind
-            self.check_place(error, name, place)
+            self.check_location(error, name, place)
             self.check_unchanged(name, data)
             return
         with db:
@@ -112,7 +116,7 @@ class Sound:
                 assert everything(db) == self.acceptable[-1]
 
     def check_unchanged(self, name, data):
-        """A refused opening wrote nothing; at most it cut off what was allocated ahead."""
+        """A failed open writes nothing, except that it may truncate preallocated space."""
         for path in self.directory.iterdir():
             now, before = path.read_bytes(), data if path.name == name else self.files[path.name]
             if path.name in self.synced:
@@ -120,13 +124,13 @@ class Sound:
             assert path.name == "LOCK" or now == before, f"{path.name} was changed"
         assert self.files.keys() <= {path.name for path in self.directory.iterdir()}
 
-    def check_place(self, error, name, place):
+    def check_location(self, error, name, place):
         assert error.path == str(self.directory / name)
         assert error.offset <= place
         assert error.path in str(error)
 
     def check_reads(self, db, name, place):
-        """Each read gives what was stored or names the damage."""
+        """Each read returns the stored document or reports the location of the corruption."""
         expected = self.acceptable[-1]
         for collection, documents in expected.items():
             for id, document in documents.items():
@@ -134,18 +138,18 @@ class Sound:
                     doc = db[collection].get(id)
                     assert (doc.version, doc.fields) == document
                 except CorruptionError as error:
-                    self.check_place(error, name, place)
+                    self.check_location(error, name, place)
             try:
                 assert contents(db[collection]) == documents
             except CorruptionError as error:
-                self.check_place(error, name, place)
+                self.check_location(error, name, place)
 
 
 def everything(db):
     return {name: contents(db[name]) for name in db.list_collections()}
 
 
-def live(db, turn):
+def write_round(db, turn):
     one = db.create_collection("one") if turn == 0 else db["one"]
     one.put(f"kept{turn}", {"turn": turn, "é": [1, None, "x"]})
     one.put("replaced", {"turn": turn})
@@ -157,7 +161,10 @@ def live(db, turn):
 
 
 def kill(db, path, directory):
-    """An image whose last frame no sync has promised: again when the flusher was quicker, or a segment was full."""
+    """Make a crash image whose last frame is unsynced.
+
+    Retry if the flusher synced it first or the segment rolled.
+    """
 
     def newest():
         return max(s for s in segments(path) if any(s.read_bytes()[:HEADER]))
@@ -175,15 +182,15 @@ def kill(db, path, directory):
 
 
 def build(mode, path, killed):
-    """Two turns of a life that are compacted, and a third that ended with a close or a kill."""
+    """Write two compacted rounds, and a third that ends with a close or a kill."""
     store, directory = Store(mode, path), path.parent / "damaged"
     for turn in (0, 1):
         with store.open() as db:
-            live(db, turn)
+            write_round(db, turn)
             if turn:
                 db.compact()
     db = store.open(flush_interval=3600)
-    live(db, 2)
+    write_round(db, 2)
     db.flush()
     synced, acceptable = {}, [everything(db)]
     if killed:
@@ -191,12 +198,12 @@ def build(mode, path, killed):
     store.close()
     if not killed:
         image(path, directory)
-    return Sound(mode, directory, acceptable, synced)
+    return IntactDirectory(mode, directory, acceptable, synced)
 
 
 @pytest.fixture(params=["closed", "killed"])
 def sound(request, small_segments, tmp_path, unbounded_or_bounded):
-    engine.segment_size_set(65536)  # room for the puts of `kill`
+    engine.segment_size_set(65536)  # space for the puts of `kill`
     return build(unbounded_or_bounded, tmp_path / "data", request.param == "killed")
 
 
@@ -210,21 +217,21 @@ def is_structure(name, place):
 
 
 def step_of(sound, name, place, options):
-    """Every how many-th place of a file is damaged there."""
+    """Return n such that one in n offsets is corrupted in this part of the file."""
     if options.all_damage or is_structure(name, place):
         return 1
-    return 400 if sound.what_is_at(name, place) == UNREAD["zeros"] else 16
+    return 400 if sound.expected_outcome(name, place) == UNREAD["zeros"] else 16
 
 
 def places(sound, options, chance):
-    """Of every file, what is sampled of it."""
+    """Yield the sampled offsets of every file."""
     for name, data in sound.files.items():
         for place in range(len(data)):
             if chance.randrange(step_of(sound, name, place, options)) == 0:
                 yield name, data, place
 
 
-def test_the_directory_has_every_kind_of_file(sound):
+def test_fixture_has_every_kind_of_file(sound):
     names = set(sound.files)
     assert sum(name.endswith(".seg") for name in names) >= 2
     assert "MANIFEST" in names
@@ -235,31 +242,31 @@ def test_the_directory_has_every_kind_of_file(sound):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(0)  # with all of it: minutes
-def test_every_bit(sound, crash_options):
+@pytest.mark.timeout(0)  # takes minutes with --damage=all
+def test_every_bit_flip_is_detected_or_harmless(sound, crash_options):
     chance = random.Random(f"bits {crash_options.seed}")
     for name, data, place in places(sound, crash_options, chance):
         some = chance.randrange(8)
         for bit in range(8) if crash_options.all_damage or is_structure(name, place) else [some]:
             damaged = bytearray(data)
             damaged[place] ^= 1 << bit
-            kind = sound.what_is_at(name, place)
+            kind = sound.expected_outcome(name, place)
             opens = crash_options.all_damage or bit == some
             sound.check(name, place, damaged, kind, opens)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(0)
-def test_every_length(sound, crash_options):
+def test_every_truncation_is_detected_or_harmless(sound, crash_options):
     chance = random.Random(f"lengths {crash_options.seed}")
     for name, data, size in places(sound, crash_options, chance):
-        sound.check(name, size, data[:size], sound.what_is_at(name, size, cut=True), True)
+        sound.check(name, size, data[:size], sound.expected_outcome(name, size, cut=True), True)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("killed", [False, True], ids=["closed", "killed"])
-def test_bits_of_a_large_database(killed, unbounded_or_bounded, crash_options, tmp_path):
-    """Anywhere in 20,000 documents."""
+def test_bit_flips_in_a_large_database(killed, unbounded_or_bounded, crash_options, tmp_path):
+    """Flip bits at random offsets in a database of 20,000 documents."""
     store, directory = Store(unbounded_or_bounded, tmp_path / "data"), tmp_path / "damaged"
     db = store.open(flush_interval=3600)
     users = db.create_collection("users")
@@ -272,7 +279,7 @@ def test_bits_of_a_large_database(killed, unbounded_or_bounded, crash_options, t
     image(store.path, directory)
     store.close()
     synced = {s.name: used_size(s) for s in segments(directory) if killed and used_size(s)}
-    sound = Sound(store.mode, directory, [expected], synced)
+    sound = IntactDirectory(store.mode, directory, [expected], synced)
     chance = random.Random(f"large {crash_options.seed}")
     names = [name for name, data in sound.files.items() if any(data)]
     for _ in range(300 if crash_options.all_damage else 20):
@@ -280,4 +287,4 @@ def test_bits_of_a_large_database(killed, unbounded_or_bounded, crash_options, t
         data = bytearray(sound.files[name])
         place, bit = chance.randrange(sound.used.get(name, len(data))), chance.randrange(8)
         data[place] ^= 1 << bit
-        sound.check(name, place, data, sound.what_is_at(name, place), True)
+        sound.check(name, place, data, sound.expected_outcome(name, place), True)

@@ -1,4 +1,7 @@
-"""A sync that fails: never tried again into success, read-only until reopened, and nothing unsynced acknowledged."""
+"""After a failed sync the database is read-only until it is reopened.
+
+The sync is not retried, and no unsynced write is acknowledged.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ BEFORE = {f"u{n}": (1, {"n": n}) for n in range(50)}
 
 
 @pytest.mark.parametrize("error", [errno.EIO, errno.ENOSPC, errno.EDQUOT], ids=errno.errorcode.get)
-def test_a_failed_sync_latches(error, durable):
+def test_database_is_read_only_after_a_failed_sync(error, durable):
     db = durable.open()
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(50))
@@ -29,9 +32,9 @@ def test_a_failed_sync_latches(error, durable):
         assert caught.value.errno in (
             error,
             errno.EIO,
-        )  # or the flusher was first, and it is latched
+        )  # EIO if the flusher failed first
         assert os.strerror(error) in str(caught.value)
-    # The kernel may have dropped the pages: nothing is tried again, even when the disk is well.
+    # The kernel may have dropped the pages, so nothing is retried even after the disk recovers.
     for call in (
         lambda: users.put("u1", {}),
         lambda: users.insert("new", {}),
@@ -61,7 +64,7 @@ def test_a_failed_sync_latches(error, durable):
     assert db["users"].put("u1", {}) == 2
 
 
-def test_a_failed_sync_in_the_background_is_noticed(durable):
+def test_background_fsync_failure_is_reported(durable):
     db = durable.open()
     users = db.create_collection("users")
     with fault("sync", errno.EIO):
@@ -93,12 +96,12 @@ EXPIRED = {
 
 
 def test_expired_documents_that_cannot_be_removed_are_not_returned(durable):
-    """With the log latched nothing is reaped: it is the reads themselves that know the time."""
+    """In the failed state nothing is reaped, so the reads must check the expiry time."""
     db = durable.open(flush_interval=3600.0)  # nothing is synced before it fails
     users = db.create_collection("users")
     users.insert("ever", {"n": 2})
     db.flush()
-    with fault("sync", errno.EIO):  # before the write: its expiry wakes the thread that syncs
+    with fault("sync", errno.EIO):  # before the write, whose TTL wakes the flusher
         users.insert("short", {"n": 1}, ttl=1.0)
         expired = datetime.now(timezone.utc) + timedelta(seconds=1.0)
         with pytest.raises(StorageError):
@@ -140,7 +143,7 @@ def test_sync_writes_that_fail_are_not_applied(durable):
         db.close()
     durable.close()
     users = durable.open()["users"]
-    # The frame may or may not have reached the disk, as with any write whose outcome is an error of the disk.
+    # As after any write that fails with a disk error, the frame may or may not be on disk.
     assert {id: doc for id, doc in contents(users).items() if id not in ("u0",)} == {
         id: doc for id, doc in BEFORE.items() if id != "u0"
     }

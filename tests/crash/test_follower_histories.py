@@ -24,7 +24,7 @@ def segments_of_a_few_windows():
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_random_history(seed, tmp_path, segments_of_a_few_windows):
+def test_reader_observes_a_random_history_in_order(seed, tmp_path, segments_of_a_few_windows):
     rng, directory = random.Random(seed), tmp_path / "data"
     (tmp_path / "progress").write_bytes(bytes(8))
     completed = progress(tmp_path / "progress")

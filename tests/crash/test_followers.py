@@ -1,5 +1,8 @@
-"""Followers always see a state that existed: under overwrites at full speed with compaction, dropped collections, a full
-disk, owners that are killed, and when they were stopped themselves."""
+"""Read-only processes only observe states that existed.
+
+The tests cover rapid overwrites with compaction, dropped collections, a full disk, killed owners
+and paused readers.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from support.waiting import repeat_until
 
 DOCUMENTS = 50
 
-# Each round writes all documents in one order, and now and then makes a collection and drops the one before.
+# Each round writes all documents in the same order. Every 20th replaces a collection.
 OVERWRITE = """
 import itertools, threading
 from velocity._core import engine
@@ -36,9 +39,11 @@ thread = threading.Thread(target=overwrite, daemon=True)
 """.replace("DOCUMENTS", str(DOCUMENTS))
 
 
-def look(db, newest):
-    """Read against the order of the writes: no document may be behind one that was written later. Returns the last round
-    that all have reached, which is at least `newest`."""
+def check_order(db, newest):
+    """Read in reverse write order: no document may be older than one written after it.
+
+    Return the last round that all documents have reached, which is at least `newest`.
+    """
     users = db["users"]
     for n in reversed(range(DOCUMENTS)):
         round = users[str(n)]["round"]
@@ -49,13 +54,13 @@ def look(db, newest):
             try:
                 documents = list(db[name].values())
             except velocity.NotFoundError:
-                continue  # it was dropped since
+                continue  # dropped after it was listed
             assert [list(document) for document in documents] in ([], [[f"field{name[1:]}"]])
     return users[str(DOCUMENTS - 1)]["round"]
 
 
 @pytest.mark.parametrize("mode", ["memory-first", "persistent"])
-def test_overwrites_compaction_and_kills(mode, tmp_path):
+def test_reader_stays_consistent_across_compaction_and_owner_kills(mode, tmp_path):
     reader, newest = None, 0
     for _ in range(3):
         with Owner(tmp_path / "data", storage_mode=mode) as owner:
@@ -68,7 +73,7 @@ def test_overwrites_compaction_and_kills(mode, tmp_path):
             for _ in repeat_until(
                 lambda reader=reader, goal=begun + 10_000: reader.stats().sequence >= goal
             ):
-                newest = look(reader, newest)
+                newest = check_order(reader, newest)
     reader.refresh()
     with velocity.open(tmp_path / "data") as db:
         reader.refresh()
@@ -77,7 +82,7 @@ def test_overwrites_compaction_and_kills(mode, tmp_path):
     reader.close()
 
 
-def test_a_follower_that_was_stopped(tmp_path):
+def test_paused_reader_catches_up(tmp_path):
     with Owner(tmp_path / "data") as owner, Owner(tmp_path / "data", read_only=True) as reader:
         owner.do(OVERWRITE)
         for round in range(3):
@@ -106,8 +111,8 @@ for _ in repeat_until(lambda: all(users[id]["round"] for id in ids)):
 """
 
 
-def test_catching_up_after_a_compaction_is_one_step(tmp_path):
-    """Also on free-threaded builds, where no GIL keeps the readers out."""
+def test_catch_up_after_compaction_is_atomic(tmp_path):
+    """This also holds on free-threaded builds, where no GIL excludes the readers."""
     write = 'db["users"].put_many((str(n), {"round": %d}) for n in range(20_000))'
     with Owner(tmp_path) as owner:
         owner.do('db.create_collection("users"); ' + write % 0)
@@ -121,7 +126,7 @@ def test_catching_up_after_a_compaction_is_one_step(tmp_path):
             reader.ended()
 
 
-def test_beside_a_full_disk(tmp_path):
+def test_reader_keeps_up_while_the_disk_is_full(tmp_path):
     with Owner(tmp_path / "data", flush_interval=10) as owner:
         owner.do(OVERWRITE)
         owner.do("from crash.test_full_disk import SmallDisk; from pathlib import Path")

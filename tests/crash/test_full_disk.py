@@ -1,4 +1,4 @@
-"""A small disk: who overwrites waits for compaction; what cannot fit is refused at once."""
+"""On a small disk, overwrites wait for compaction, and writes that cannot fit fail at once."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_overwriting_waits_for_compaction(mode, sync, batch, tmp_path, small_seg
         users = db.create_collection("users")
         for n in range(0, 2000, batch):
             users.put_many((f"u{i % 50}", {"n": i, "x": bytes(5000)}) for i in range(n, n + batch))
-        assert disk.met  # the disk was full, and nobody was told
+        assert disk.met  # the disk was full, but no write failed
         assert db.health().checks["disk"] == "ok"
     with velocity.open(tmp_path, storage_mode=mode) as db:
         assert sorted(doc["n"] for doc in db["users"].scan()) == list(range(1950, 2000))
@@ -73,7 +73,7 @@ def test_overwriting_waits_for_compaction(mode, sync, batch, tmp_path, small_seg
 
 MOUNTS = {
     "tmpfs": "mount -t tmpfs -o size=12m none /mnt",
-    # It keeps blocks of its own out of those that it says are free for root.
+    # ext4 reserves some of the blocks that it reports as free for root.
     "ext4": "truncate -s 16M $IMAGE && mkfs.ext4 -q -b 1024 -m 5 $IMAGE && mount -o loop $IMAGE /mnt",
 }
 
@@ -94,7 +94,7 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
             [*inside, "true"], env=environment, capture_output=True, timeout=DEADLINE
         ).returncode
     ):
-        pytest.skip("this machine lets nobody mount a small file system")
+        pytest.skip("cannot mount a small file system on this machine")
     subprocess.run(
         [*inside, sys.executable, FULL, "/mnt/data", mode],
         check=True,

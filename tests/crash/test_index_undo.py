@@ -1,4 +1,4 @@
-"""Indexes after a write that was taken back: a sync that fails, a log or memory that has no room."""
+"""Indexes after a write is rolled back by a failed sync, a full disk or the memory limit."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ def indexed(db):
     return users
 
 
-def agree(users, documents=BEFORE):
-    """Every index has what the documents say, and no more."""
+def check_indexes(users, documents=BEFORE):
+    """Check that every index has exactly the entries of the documents."""
     assert {doc.id: doc.fields for doc in users.scan()} == documents
     odd = {id: fields for id, fields in documents.items() if fields.get("kind") == "odd"}
     for name, fields, of in (
@@ -43,7 +43,7 @@ def agree(users, documents=BEFORE):
 
 
 def writes(db, users):
-    """Each of them changes some index."""
+    """Return writes that each change at least one index."""
     return {
         "put": lambda: users.put("u0", {**LARGE, "n": "lost"}),
         "insert": lambda: users.insert("new", LARGE),
@@ -63,7 +63,7 @@ def writes(db, users):
     }
 
 
-def test_a_sync_that_fails(durable):
+def test_failed_sync_rolls_back_index_entries(durable):
     db = durable.open(sync_writes=True)
     users = indexed(db)
     with fault("sync", errno.EIO):
@@ -71,7 +71,7 @@ def test_a_sync_that_fails(durable):
             with pytest.raises(StorageError):
                 call()
             try:
-                agree(users)
+                check_indexes(users)
             except AssertionError as error:
                 raise AssertionError(f"after {name}: {error}") from error
     with pytest.raises(StorageError):
@@ -79,23 +79,23 @@ def test_a_sync_that_fails(durable):
     durable.close()
 
 
-def test_an_index_whose_definition_cannot_be_stored_is_not_there(durable):
+def test_index_is_not_created_if_its_definition_cannot_be_stored(durable):
     db = durable.open(sync_writes=True)
     users = indexed(db)
     with fault("write", errno.EIO):
         with pytest.raises(StorageError):
             users.create_index("kind")
-        agree(users)
+        check_indexes(users)
     assert [index.name for index in users.indexes] == ["unique", "compound", "lists", "partial"]
 
 
-def test_a_log_without_room(durable):
+def test_full_disk_rolls_back_index_entries(durable):
     db = durable.open()
     users = indexed(db)
     data, refused = b"x" * 100_000, False
     documents = dict(BEFORE)
     with fault("allocate", errno.ENOSPC):
-        for n in range(2000):  # there is room left in what is allocated
+        for n in range(2000):  # the preallocated space is used first
             batch = {
                 f"big{n}": {"n": f"big{n}", "kind": "odd", "data": data},
                 "u3": {"n": f"again{n}", "tags": [n, "t1"]},
@@ -105,16 +105,16 @@ def test_a_log_without_room(durable):
                 users.put_many(batch.items())
             except StorageError:
                 refused = True
-                agree(users, documents)
+                check_indexes(users, documents)
                 break
             documents |= batch
     assert refused
     with pytest.raises(UniqueError):
         users.put("another", {"n": documents["u3"]["n"]})
-    agree(users, documents)
+    check_indexes(users, documents)
 
 
-def test_memory_without_room():
+def test_memory_limit_rolls_back_index_entries():
     users = indexed(velocity.open(max_memory=LITTLE))
     documents = dict(BEFORE)
     size, refused = 2_000_000, 0
@@ -131,6 +131,6 @@ def test_memory_without_room():
         except MemoryLimitError:
             refused += 1
             size //= 2
-            agree(users, documents)
+            check_indexes(users, documents)
     with pytest.raises(UniqueError):
         users.put("another", {"n": documents["u3"]["n"]})

@@ -1,4 +1,8 @@
-"""System calls that fail: StorageError, the write not applied, health says so, reads go on, reopening works."""
+"""Failed system calls.
+
+The call raises StorageError, the write is not applied, health() reports it, reads continue, and the
+database can be reopened.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ def filled(durable):
 
 
 def write_until_it_fails(users, size=1_000_000, most=1500):
-    """Put large documents until StorageError; (the ids that were accepted, the error)."""
+    """Insert large documents until StorageError. Return (accepted ids, the error)."""
     written = []
     for n in range(most):
         try:
@@ -35,12 +39,12 @@ def write_until_it_fails(users, size=1_000_000, most=1500):
         except StorageError as error:
             return written, error
         written.append(f"big{n}")
-    pytest.fail("the fault was never met")
+    pytest.fail("the fault never fired")
     return written, None
 
 
-def test_disk_full(filled, durable):
-    """ENOSPC when the log grows: refused whole, nothing latched, and all is well when there is room again."""
+def test_full_disk_rejects_writes_until_it_has_free_blocks(filled, durable):
+    """ENOSPC rejects the entire write. The database recovers once space is available."""
     users = filled["users"]
     with fault("allocate", errno.ENOSPC):
         written, error = write_until_it_fails(users)
@@ -66,10 +70,10 @@ def test_disk_full(filled, durable):
     assert set(reopened) == {*BEFORE, *written, failed}
 
 
-def test_disk_full_only_for_a_moment(filled, durable):
+def test_transient_enospc_is_retried(filled, durable):
     users = filled["users"]
     with fault("allocate", errno.ENOSPC, once=True):
-        for n in range(20):  # the write that meets it waits for compaction, and tries again
+        for n in range(20):  # the affected write waits for compaction and retries
             assert users.insert(f"big{n}", {"data": bytes(1_000_000)}) == 1
     assert len(durable.reopen()["users"]) == 70
 
@@ -78,7 +82,7 @@ def test_disk_full_only_for_a_moment(filled, durable):
     "point", ["open", "allocate", "rename", "write", "sync", "sync_directory", "map"]
 )
 @pytest.mark.parametrize("after", [0, 1, 3])
-def test_compaction_that_fails_loses_nothing(point, after, durable):
+def test_failed_compaction_loses_nothing(point, after, durable):
     db = durable.open()
     users = db.create_collection("users")
     for turn in range(20):
@@ -110,7 +114,7 @@ def test_compaction_that_fails_loses_nothing(point, after, durable):
 
 
 @pytest.mark.parametrize("point", ["open", "write", "sync"])
-def test_a_collection_that_cannot_be_created_is_not_there(point, filled, durable):
+def test_failed_create_collection_leaves_the_database_intact(point, filled, durable):
     with fault(point, errno.EIO):
         with pytest.raises(StorageError):
             filled.create_collection("more")
@@ -126,7 +130,7 @@ def test_a_collection_that_cannot_be_created_is_not_there(point, filled, durable
 
 
 @pytest.mark.parametrize("point", ["open", "write", "sync"])
-def test_a_collection_that_cannot_be_dropped(point, filled, durable):
+def test_failed_drop_collection_is_atomic(point, filled, durable):
     with fault(point, errno.EIO), pytest.raises(StorageError):
         filled.drop_collection("users")
     try:
@@ -142,7 +146,7 @@ def test_a_collection_that_cannot_be_dropped(point, filled, durable):
     "point", ["open", "read", "write", "allocate", "rename", "sync", "sync_directory", "map"]
 )
 @pytest.mark.parametrize("after", [0, 1, 2, 4])
-def test_opening_that_fails_can_be_repeated(point, after, filled, durable):
+def test_failed_open_can_be_retried(point, after, filled, durable):
     durable.close()
     with fault(point, errno.EIO, after=after):
         try:
@@ -156,8 +160,8 @@ def test_opening_that_fails_can_be_repeated(point, after, filled, durable):
 
 
 @pytest.mark.parametrize("point", ["open", "write", "rename", "sync", "sync_directory", "truncate"])
-def test_closing_that_fails_gives_everything_back(point, filled, durable):
-    """The error is told once; the lock is released and what was flushed is there."""
+def test_failed_close_releases_the_lock(point, filled, durable):
+    """The error is raised once, the lock is released, and flushed data is intact."""
     filled["users"].put("u0", {"n": 0})
     filled.flush()
     with fault(point, errno.EIO):
@@ -171,7 +175,7 @@ def test_closing_that_fails_gives_everything_back(point, filled, durable):
 
 
 @pytest.mark.parametrize("short", [False, True])
-def test_a_write_that_fails_or_is_short_while_a_new_database_is_made(short, tmp_path, durable_mode):
+def test_creation_can_be_retried_after_a_failed_or_short_write(short, tmp_path, durable_mode):
     with fault("write", errno.ENOSPC, short=short), pytest.raises(StorageError) as caught:
         velocity.open(tmp_path / "d", storage_mode=durable_mode)
     assert caught.value.errno == errno.ENOSPC
@@ -180,7 +184,7 @@ def test_a_write_that_fails_or_is_short_while_a_new_database_is_made(short, tmp_
 
 
 @pytest.mark.parametrize("mode", ["hybrid", "persistent"])
-def test_a_cold_read_that_fails(mode, tmp_path):
+def test_failed_cold_read_raises_and_can_be_retried(mode, tmp_path):
     from support.store import Store
 
     store = Store(mode, tmp_path / "data")
@@ -207,9 +211,11 @@ def test_a_cold_read_that_fails(mode, tmp_path):
 @pytest.mark.parametrize(
     "point, error", [("rename", errno.ENOSPC), ("open", errno.ENOSPC), ("open", errno.EMFILE)]
 )
-def test_a_segment_that_cannot_be_listed_yet(point, error, durable):
-    """It is on disk, the manifest that lists it had no room or no descriptor: said, nothing is
-    latched, done when there is."""
+def test_failed_manifest_update_is_retried_by_the_next_flush(point, error, durable):
+    """The segment is on disk, but storing the manifest fails for lack of space or descriptors.
+
+    The error is reported, and the next flush succeeds.
+    """
     db = durable.open(flush_interval=3600.0)
     users = db.create_collection("users")
     users.put("u1", {"n": 1})
@@ -226,7 +232,7 @@ def test_a_segment_that_cannot_be_listed_yet(point, error, durable):
 
 @contextmanager
 def no_descriptors():
-    """This process may open nothing more."""
+    """Prevent this process from opening more files."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
     try:
@@ -235,8 +241,8 @@ def no_descriptors():
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def test_no_descriptor_to_sync_the_directory(durable):
-    """No sync was tried, so that the next one loses nothing: writes go on."""
+def test_writes_continue_after_emfile_during_directory_sync(durable):
+    """No sync was attempted, so a retry is safe and writes continue."""
     db = durable.open(flush_interval=3600.0)
     users = db.create_collection("users")
     users.put("u1", {"n": 1})
@@ -255,9 +261,7 @@ def test_no_descriptor_to_sync_the_directory(durable):
 def test_a_file_system_without_shared_mappings(tmp_path, error):
     with (
         fault("map", error),
-        pytest.raises(
-            StorageError, match="no shared mappings; put the database on a local disk"
-        ) as refused,
+        pytest.raises(StorageError, match="with shared mappings, such as a local disk") as refused,
         velocity.open(tmp_path / "data") as db,
     ):
         db.create_collection("users").put("a", {})

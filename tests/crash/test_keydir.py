@@ -12,11 +12,11 @@ from support.store import Store, contents
 from support.waiting import eventually
 from velocity._core import engine
 
-MANY = 3000  # documents of several parts
+MANY = 3000  # documents: enough for several partitions
 
 
 def fill(db, count=MANY):
-    """Collections of every kind of size; documents replaced, deleted, expiring and large."""
+    """Create collections of many sizes, with replaced, deleted, expiring and large documents."""
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(count))
     users.put_many((f"u{n}", {"n": -n}) for n in range(0, count, 7))
@@ -35,7 +35,7 @@ def everything(db):
 
 
 def closed(store, count=MANY):
-    """A database that was filled and closed; what it holds."""
+    """Fill and close a database. Return its contents."""
     with store.open() as db:
         fill(db, count)
         expected = everything(db)
@@ -43,7 +43,7 @@ def closed(store, count=MANY):
 
 
 def reads_of(work):
-    """Names of the files that this thread reads meanwhile, each as often as it does."""
+    """Return the file name of each read that this thread makes during `work`."""
     reads, reader = [], threading.get_ident()
 
     def watch(point, path, to, done, error):
@@ -58,15 +58,15 @@ def reads_of(work):
     return reads
 
 
-def test_opening_reads_little_however_much_there_is(durable):
-    """A page or two of each run, and no document."""
+def test_open_reads_few_pages_regardless_of_size(durable):
+    """Open reads a page or two of each run, and no document."""
     closed(durable, 20_000)
     opened = []
     assert len(reads_of(lambda: opened.append(durable.open()))) < 20
     opened[0].close()
 
 
-def test_packed_documents_that_are_read_in_their_order_share_reads(persistent):
+def test_sequential_reads_share_compressed_blocks(persistent):
     closed(persistent)
     with persistent.open() as db:
         db.compact()
@@ -76,8 +76,8 @@ def test_packed_documents_that_are_read_in_their_order_share_reads(persistent):
         assert 0 < sum(name.endswith(".seg") for name in reads) < MANY / 10
 
 
-def test_counts_are_as_without_them(durable):
-    """Compaction decides by them."""
+def test_stats_are_the_same_with_and_without_runs(durable):
+    """Compaction uses these statistics to pick segments."""
     closed(durable)
     fields = ("documents", "live_bytes", "garbage_bytes", "segments", "sequence")
     copy = image(durable.path, durable.path.parent / "copy")
@@ -88,7 +88,7 @@ def test_counts_are_as_without_them(durable):
         assert everything(db) == everything(other)
 
 
-def test_work_goes_on(durable):
+def test_writes_and_compaction_work_across_reopens(durable):
     closed(durable)
     for n in range(3):
         with durable.open() as db:
@@ -106,8 +106,8 @@ def test_work_goes_on(durable):
             assert everything(db) == expected
 
 
-def test_a_crash_after_opening(durable):
-    """What the log has behind the runs is applied, whatever it changes."""
+def test_recovery_replays_the_log_tail(durable):
+    """Recovery replays the log tail, whatever it changes."""
     closed(durable)
     with durable.open() as db:
         db["users"].put("u1", {"newer": True})
@@ -126,8 +126,8 @@ def test_a_crash_after_opening(durable):
     Store(durable.mode, crashed).verify()
 
 
-def test_a_crash_brings_in_what_was_changed_alone(tmp_path):
-    """However many others there are."""
+def test_recovery_loads_only_changed_partitions(tmp_path):
+    """The number of unchanged documents does not matter."""
     store = Store("persistent", tmp_path / "data")
     closed(store, 20_000)
     with store.open() as db:
@@ -141,8 +141,8 @@ def test_a_crash_brings_in_what_was_changed_alone(tmp_path):
         assert db.stats().extra["table_memory"] > 10 * few
 
 
-def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments):
-    """Also if a writer begins a segment meanwhile, which stores a manifest."""
+def test_crash_during_compaction_leaves_a_usable_run_manifest(durable, small_segments):
+    """This also holds if a writer rolls the segment concurrently, which stores a manifest."""
     closed(durable)
     images, begun, removed = [], [], []
 
@@ -161,7 +161,7 @@ def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments
     with durable.open() as db:
         expected = contents(db["users"])
         engine.file_watch(copy)
-        db["one"].put("a", {})  # garbage, whatever was compacted by now
+        db["one"].put("a", {})  # creates garbage even if compaction has already run
         db.compact()
         engine.file_watch(
             lambda point, path, *_: (
@@ -172,11 +172,14 @@ def test_a_crash_in_a_compaction_leaves_a_list_that_fits(durable, small_segments
     for crashed in images:
         with Store(durable.mode, crashed).open() as db:
             assert contents(db["users"]) == expected
-    assert not removed, "all was built from the log"
+    assert not removed, "the runs were rebuilt from the log"
 
 
-def test_packed_documents_that_are_replaced_are_listed_sooner(persistent):
-    """Opening after a kill would unpack a block for each. So few fill no journal, and start no compaction."""
+def test_replacing_compressed_documents_triggers_an_early_checkpoint(persistent):
+    """Recovery would decompress a block for each replaced document.
+
+    These writes are too few to fill the write buffer or start a compaction.
+    """
     with persistent.open() as db:
         db.create_collection("users").put_many(
             (f"u{n}", {}) for n in [*range(150_000), *range(100)]
@@ -188,7 +191,7 @@ def test_packed_documents_that_are_replaced_are_listed_sooner(persistent):
         eventually(lambda: (persistent.path / "RUNS").read_bytes() != before)
 
 
-def test_a_crash_after_a_drop(durable):
+def test_drop_survives_a_crash(durable):
     closed(durable)
     with durable.open() as db:
         db.drop_collection("users")
@@ -200,8 +203,8 @@ def test_a_crash_after_a_drop(durable):
         assert db.stats().documents == 51
 
 
-def test_an_older_list_put_back(durable):
-    """It tells of an earlier place in the log, and maybe of runs that were joined since."""
+def test_stale_run_manifest_loses_nothing(durable):
+    """It refers to an earlier log position, and possibly to runs that have since been merged."""
     closed(durable)
     old = (durable.path / "RUNS").read_bytes()
     with durable.open() as db:
@@ -213,19 +216,19 @@ def test_an_older_list_put_back(durable):
         assert everything(db) == expected
 
 
-def test_expiry_goes_on(durable):
-    """Whoever is slow finds some expired before the close, or while it was closed."""
+def test_expiry_continues_after_reopen(durable):
+    """On a slow machine, some documents expire before the database is reopened."""
     with durable.open() as db:
         soon = db.create_collection("soon")
         for n in range(20):
             soon.put(f"s{n}", {}, ttl=0.3 + n / 100)
         soon.put("stays", {}, ttl=1000)
     with durable.open() as db:
-        eventually(lambda: db.stats().documents == 1)  # removed, not only passed over
+        eventually(lambda: db.stats().documents == 1)  # removed, not just hidden
         assert list(db["soon"]) == ["stays"]
 
 
-def test_more_expire_than_are_read_together(durable):
+def test_expiry_of_more_documents_than_one_batch(durable):
     with durable.open() as db:
         many = db.create_collection("many")
         many.put_many(((f"m{n}", {"n": n}) for n in range(10_000)), ttl=0.01)
@@ -234,7 +237,7 @@ def test_more_expire_than_are_read_together(durable):
         eventually(lambda: db.stats().documents == 1)
 
 
-def test_a_drop_before_anything_was_read(durable):
+def test_drop_before_any_partition_is_loaded(durable):
     closed(durable)
     with durable.open() as db:
         db.drop_collection("users")
@@ -245,7 +248,7 @@ def test_a_drop_before_anything_was_read(durable):
         assert "users" not in db.list_collections()
 
 
-def test_compaction_before_anything_was_read(durable, small_segments):
+def test_compaction_before_any_partition_is_loaded(durable, small_segments):
     expected = closed(durable)
     with durable.open() as db:
         db.compact()
@@ -254,7 +257,7 @@ def test_compaction_before_anything_was_read(durable, small_segments):
         assert everything(db) == expected
 
 
-def test_each_mode_reads_those_of_the_others(durable):
+def test_keydir_is_readable_in_every_storage_mode(durable):
     expected = closed(durable)
     for mode in ("persistent", "memory-first", "hybrid"):
         with Store(mode, durable.path).open() as db:
@@ -262,8 +265,8 @@ def test_each_mode_reads_those_of_the_others(durable):
             assert everything(db) == expected
 
 
-def test_all_documents_come_into_memory(tmp_path):
-    """Where it holds all, behind the opening."""
+def test_memory_first_loads_all_documents(tmp_path):
+    """In memory-first mode, the warm-up runs in the background after open."""
     store = Store("memory-first", tmp_path / "data")
     expected = closed(store)
     with store.open() as db:
@@ -271,8 +274,8 @@ def test_all_documents_come_into_memory(tmp_path):
         assert everything(db) == expected
 
 
-def test_a_read_that_fails_is_no_loss(durable):
-    """Each read of an opening fails in turn: the log is read instead, or opening says what failed."""
+def test_failed_read_during_open_loses_nothing(durable):
+    """Each read during open fails in turn. Open falls back to the log or raises."""
     expected = closed(durable, 100)
     copy = durable.path.parent / "copy"
     opened = 0

@@ -1,7 +1,8 @@
-"""SIGKILL at random moments: what was acknowledged is there, as api.md promises for each mode.
+"""SIGKILL at random moments: acknowledged writes survive as documented for each storage mode.
 
-persistent, and every mode with sync_writes: each acknowledged step is there. memory-first and hybrid: what is
-there is a prefix of the acknowledged history, no shorter than the last flush. Batches are whole, versions right.
+In persistent mode, and in any mode with sync_writes, every acknowledged step survives. In
+memory-first and hybrid mode, a prefix of the acknowledged history survives that includes the last
+flush. Batches are atomic, and versions are correct.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def recovered(db):
 
 
 def run_and_kill(store, seed, start, chance, compact=False):
-    """Start a writer, kill it; returns (last acknowledged step, last flushed step)."""
+    """Start and kill a writer. Return (last acknowledged step, last flushed step)."""
     flush_every = 0 if store.keeps_all else 70
     child = spawn("write", settings(store), seed, str(start), str(flush_every), json.dumps(compact))
     acks = child.read_until(chance.randrange(1, 60 if store.sync else 900))
@@ -73,8 +74,8 @@ def test_acknowledged_writes_survive(killed, compact):
     assert at > 0
 
 
-def test_threads(killed):
-    """Each thread's history is a prefix of its own; group commit acknowledges none too early."""
+def test_acknowledged_writes_of_concurrent_threads_survive(killed):
+    """A prefix of each thread's history survives. Group commit acknowledges nothing early."""
     chance = random.Random(f"threads {killed.mode} {killed.sync}")
     child = spawn("write_threads", settings(killed), "t", "3")
     acks = child.read_until(chance.randrange(100, 400))
@@ -92,8 +93,8 @@ def test_threads(killed):
 
 
 @pytest.mark.parametrize("mode", ["memory-first", "hybrid"])
-def test_the_log_follows_by_itself(mode, tmp_path):
-    """A write that nobody flushes is on its way to disk: it reaches the files of an idle process."""
+def test_unflushed_write_reaches_the_log_in_the_background(mode, tmp_path):
+    """A write reaches the log files of an idle process without a call to flush()."""
     store = Store(mode, tmp_path / "data")
     child = spawn("idle_writer", json.dumps(store.settings()), "marker-of-this-test")
     child.read_ack()

@@ -1,4 +1,4 @@
-"""Stores into the mapped log that its file does not get: an error of the write, not the end of the process."""
+"""A failed write to the memory-mapped log raises an error instead of killing the process."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from support.waiting import DEADLINE
 from velocity import StorageError
 
 
-def test_a_log_that_is_cut_short_is_an_error(durable):
+def test_write_to_a_truncated_log_raises(durable):
     durable.verified = False
     db = durable.open(flush_interval=3600.0)
     users = db.create_collection("users")
     users.put_many((str(n), {"n": n}) for n in range(100))
     (segment,) = [p for p in durable.path.glob("*.seg") if p.stat().st_size and used(p)]
     os.truncate(segment, 0)
-    with pytest.raises(StorageError, match="cut short"):
+    with pytest.raises(StorageError, match="truncated by another program"):
         users.put("a", {"n": 1})
     assert "a" not in users
     assert len(users) == 100
@@ -35,8 +35,8 @@ def used(path):
     return path.read_bytes().rstrip(b"\0")
 
 
-def test_what_was_allocated_ahead_may_be_missing(durable):
-    """The pages behind the last frame are made anew."""
+def test_writes_survive_loss_of_preallocated_pages(durable):
+    """The pages after the last frame are allocated again."""
     db = durable.open(flush_interval=3600.0)
     users = db.create_collection("users")
     users.put("a", {"n": 1})
@@ -90,7 +90,7 @@ FILL = """
 
 @contextmanager
 def mounted(tmp_path, kind):
-    """A file system of that kind in a file; None where this machine or user cannot mount one."""
+    """Mount a file system image of this kind. Yield None if mounting is not possible."""
     image, place = tmp_path / f"{kind}.img", tmp_path / f"reflink-{kind}"
     place.mkdir()
     with image.open("wb") as file:
@@ -117,7 +117,7 @@ def mounted(tmp_path, kind):
 
 
 @pytest.mark.parametrize("kind", ["btrfs", "xfs"])
-def test_a_full_disk_that_copies_on_write(tmp_path, durable_mode, kind):
+def test_full_copy_on_write_file_system(tmp_path, durable_mode, kind):
     with mounted(tmp_path, kind) as place:
         if place is None:
             pytest.skip(f"needs root, loop devices and mkfs.{kind}")

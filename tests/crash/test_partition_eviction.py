@@ -13,8 +13,8 @@ from support.threads import run_threads
 from support.waiting import eventually
 
 CACHE = 0.25  # MB
-MANY = 24_000  # documents: several times as many as may stay in the tables beside that
-SMALL = 130_000  # bytes of what tables say of documents on disk; of all that is 176,000
+MANY = 24_000  # documents: several times what the hash tables may hold with this cache
+SMALL = 130_000  # bytes of table entries for cold documents; 176,000 without eviction
 
 
 def document(n):
@@ -28,13 +28,13 @@ def fill(db, count=MANY):
 
 
 def size(db):
-    """Of what tables say of documents on disk."""
+    """Return the memory of the table entries for cold documents."""
     extra = db.stats().extra
     return extra["record_memory"] - extra["cache_memory"]
 
 
-def leave(db):
-    """Blocks that left while another thread was reading are freed by the next upkeep."""
+def wait_for_eviction(db):
+    """Wait for eviction. Blocks evicted during a read are freed later, by compact()."""
 
     def is_small():
         if size(db) >= SMALL:
@@ -51,29 +51,29 @@ def filled(bounded):
     return bounded
 
 
-def test_what_was_written_leaves(bounded):
-    """In the life of the database that wrote it."""
+def test_written_partitions_are_evicted(bounded):
+    """Eviction does not require reopening the database."""
     with bounded.open(cache_size=CACHE) as db:
         users = fill(db)
-        leave(db)
+        wait_for_eviction(db)
         assert len(users) == MANY
         assert contents(users) == {f"u{n}": (1, document(n)) for n in range(MANY)}
         assert db.stats().extra["memory_overhead"] > size(db)
 
 
-def test_what_was_read_leaves(filled):
+def test_read_partitions_are_evicted(filled):
     with filled.open(cache_size=CACHE) as db:
         users = db["users"]
         for _ in range(2):
             assert all(users[f"u{n}"]["n"] == n for n in random.Random(1).sample(range(MANY), MANY))
-            leave(db)
+            wait_for_eviction(db)
         assert users.get("another") is None
         assert users.count({"n": {"$lt": 100}}) == 100
-        leave(db)
+        wait_for_eviction(db)
 
 
-def test_work_goes_on(filled):
-    """Of documents that are away, in the cache, or both at different times."""
+def test_writes_to_evicted_partitions_match_the_model(filled):
+    """The documents are evicted, cached, or each of these at different times."""
     chance = random.Random(5)
     expected = {f"u{n}": n for n in range(MANY)}
     for turn in range(3):
@@ -90,13 +90,13 @@ def test_work_goes_on(filled):
                     db.compact()
                 found = users.get_many([f"u{n}" for n in range(MANY + 500)])
                 assert {doc.id: doc["n"] for doc in found if doc} == expected
-                leave(db)
+                wait_for_eviction(db)
             assert len(users) == len(expected)
         filled.verify()
 
 
 def test_readers_and_writers_miss_nothing(filled):
-    """While parts come and leave all the time."""
+    """Partitions are loaded and evicted throughout."""
     with filled.open(cache_size=CACHE) as db:
         users = db["users"]
         users.create_index("n")
@@ -140,19 +140,19 @@ def test_synced_writes_find_their_documents(filled):
         assert all(users[f"u{n}"]["again"] for n in range(2000))
 
 
-def test_a_run_that_is_damaged_then(filled):
-    """The log has what left, also what was written since the database was opened."""
+def test_corrupt_runs_are_rebuilt_after_eviction(filled):
+    """The log has all evicted documents, including those written since open."""
     with filled.open(cache_size=CACHE) as db:
         users = db["users"]
-        # Few lookups: after many the runs are joined, while they are being damaged.
+        # Keep lookups few: many would trigger a merge while the runs are being corrupted.
         users.put_many((f"u{n}", document(n)) for n in range(0, MANY, 20))
         users.delete_many([f"u{n}" for n in range(0, MANY, 50)])
         assert users.count({"other": None}) == len(users)
-        leave(db)
+        wait_for_eviction(db)
         for run in filled.path.glob("*.run"):
             for page in range(1, run.stat().st_size // 4096):
                 flip(run, page * 4096 + 100, 1)
         assert contents(users) == {
             f"u{n}": (1 + (n % 20 == 0), document(n)) for n in range(MANY) if n % 50
         }
-        assert "built anew" in db.health().checks["recovery"]
+        assert "indexes were rebuilt" in db.health().checks["recovery"]

@@ -1,6 +1,7 @@
-"""Crash states under the log: power loss and kills at any moment of made-up lives of a database.
+"""Simulated power loss and kills at any point of random workloads.
 
-A sample in the normal run; `make crash` checks as many as it is told. A failure names what replays it.
+The normal run checks a sample of crash states, and `make crash` checks as many as requested. A
+failure prints the options that reproduce it.
 """
 
 from __future__ import annotations
@@ -18,12 +19,12 @@ from support.waiting import join, wait_until_set
 SETUPS = [(mode, sync) for mode in DURABLE for sync in (False, True)]
 STATES_OF_A_RUN = 80
 STEPS = 60
-BACKGROUND = 3  # every so manieth run has a flusher that syncs all the time
+BACKGROUND = 3  # every third run has a flusher that syncs continuously
 
 
-@pytest.mark.timeout(0)  # as long as the number of states asks for
+@pytest.mark.timeout(0)  # the duration depends on the number of states
 @pytest.mark.parametrize(
-    ("mode", "sync"), SETUPS, ids=lambda v: v if isinstance(v, str) else ("sync" if v else "behind")
+    ("mode", "sync"), SETUPS, ids=lambda v: v if isinstance(v, str) else ("sync" if v else "async")
 )
 def test_power_loss(mode, sync, small_segments, crash_options, tmp_path):
     share = crash_options.states // len(SETUPS)
@@ -48,7 +49,7 @@ def test_power_loss(mode, sync, small_segments, crash_options, tmp_path):
 
 
 class LateRun(Run):
-    """The first segment that another thread opens is shown only after `go`."""
+    """Holds back the first segment open by another thread until `go` is set."""
 
     def __init__(self, root, *, seed):
         self.begun, self.go = threading.Event(), threading.Event()
@@ -61,9 +62,12 @@ class LateRun(Run):
         super()._called(point, name, done)
 
 
-def test_a_killed_engine_goes_on_unseen(small_segments, tmp_path):
-    """Seen once: after a kill, which closes the old engine unwatched, its flusher had synced when a call of its
-    preparer was shown. The image had the watermark, and not the sync: frames that were never lost were missed."""
+def test_simulator_ignores_late_calls_of_a_killed_engine(small_segments, tmp_path):
+    """Regression test for the simulator, which closes a killed engine without observing it.
+
+    The engine's flusher had already synced when a call of its preallocator was recorded. The image
+    had the watermark but not the sync, so frames that were never lost were reported as missing.
+    """
     run = LateRun(tmp_path, seed="late")
     killed = run.db
     compact = threading.Thread(target=killed.compact)

@@ -16,7 +16,7 @@ SIZE = 4_000  # bytes of a document
 
 @pytest.fixture
 def prepared(durable):
-    """A database whose next segment is ready, and its collection."""
+    """Return a database whose next segment is preallocated, and its collection."""
     db = durable.open(flush_interval=0.01)
     data = db.create_collection("data")
     fill_segment(durable, data)
@@ -24,10 +24,11 @@ def prepared(durable):
 
 
 def fill_segment(durable, data):
-    """The first segment, of 16 MiB, but for its end."""
+    """Fill most of the first 16 MiB segment, and wait for the next to be preallocated."""
     write(data, 0, 3_800)
     eventually(
-        lambda: data.put("d0", {"n": 0, "data": bytes(SIZE)}) and unbegun(durable.path), every=0.02
+        lambda: data.put("d0", {"n": 0, "data": bytes(SIZE)}) and headerless(durable.path),
+        every=0.02,
     )
 
 
@@ -36,67 +37,70 @@ def write(data, first, end):
         data.put_many((f"d{n}", {"n": n, "data": bytes(SIZE)}) for n in range(start, start + 100))
 
 
-def unbegun(directory):
-    """Segments whose header is all zeros."""
-    return [path for path in segments(directory) if not is_begun(path)]
+def headerless(directory):
+    """Return the segments whose header is all zeros."""
+    return [path for path in segments(directory) if not has_header(path)]
 
 
-def is_begun(path):
+def has_header(path):
     with path.open("rb") as file:
         return any(file.read(128))
 
 
 def check_image(durable, data):
-    """What a kill would leave now has everything."""
+    """Check that a crash image taken now has all documents."""
     expected = contents(data)
     copy = image(durable.path, durable.path.parent / "copy")
     assert velocity.verify(copy).ok
     with Store(durable.mode, copy).open() as db:
         assert contents(db["data"]) == expected
-    assert not unbegun(copy)
+    assert not headerless(copy)
 
 
-def test_it_is_removed_at_close(durable, prepared):
+def test_unused_segment_is_removed_at_close(durable, prepared):
     durable.close()
-    assert not unbegun(durable.path)
+    assert not headerless(durable.path)
     assert len(durable.open()["data"]) == 3_800
 
 
-def test_a_kill_leaves_it_unbegun(durable, prepared):
+def test_recovery_removes_the_unused_segment(durable, prepared):
     check_image(durable, prepared[1])
 
 
-def test_writes_go_on_in_it(durable, prepared):
+def test_writes_roll_into_the_preallocated_segment(durable, prepared):
     _, data = prepared
-    ready = unbegun(durable.path)[0]
+    ready = headerless(durable.path)[0]
     write(data, 3_800, 4_400)
-    assert is_begun(ready)
+    assert has_header(ready)
     check_image(durable, data)
     write(data, 4_400, 9_000)
     check_image(durable, data)
 
 
-def test_a_manifest_stored_before_it_is_begun(durable):
-    """It names no id above the prepared one's: else what is written to it would be taken for a left-over."""
+def test_manifest_stored_before_the_segment_is_used(durable):
+    """The manifest must not record a higher id than the preallocated segment's.
+
+    Otherwise recovery would discard that segment as a leftover.
+    """
     db = durable.open(flush_interval=3600)
     data = db.create_collection("data")
     fill_segment(durable, data)
-    ready = unbegun(durable.path)[0]
+    ready = headerless(durable.path)[0]
     db.create_collection("other")
     write(data, 3_800, 4_400)
-    assert is_begun(ready)
+    assert has_header(ready)
     check_image(durable, data)
 
 
-def test_a_batch_too_large_for_it(durable, prepared):
+def test_oversized_batch_discards_the_preallocated_segment(durable, prepared):
     _, data = prepared
-    ready = unbegun(durable.path)[0]
+    ready = headerless(durable.path)[0]
     data.put_many((f"large{n}", {"data": bytes(SIZE)}) for n in range(2_000))
     assert not ready.exists()
     check_image(durable, data)
 
 
-def test_compaction_beside_it(durable, prepared):
+def test_compaction_with_a_preallocated_segment(durable, prepared):
     db, data = prepared
     for n in range(4):
         write(data, 0, 3_000)
@@ -110,8 +114,8 @@ def test_compaction_beside_it(durable, prepared):
 
 
 @pytest.mark.slow
-def test_kills_at_any_time(durable):
-    """Images while segments are begun, prepared and compacted."""
+def test_crash_at_any_time_loses_nothing(durable):
+    """Take crash images while segments are started, preallocated and compacted."""
     db = durable.open(flush_interval=0.005)
     data = db.create_collection("data")
     chance = random.Random(3)

@@ -1,4 +1,4 @@
-"""repair saves what can be read of a damaged database, and says what is lost."""
+"""repair recovers the readable data of a corrupt database, and reports what is lost."""
 
 from __future__ import annotations
 
@@ -41,15 +41,15 @@ def contents(path):
         return {d.id: d.fields for d in db["users"].scan()}
 
 
-def test_a_whole_database_comes_back_whole(damaged, tmp_path):
+def test_intact_database_is_recovered_completely(damaged, tmp_path):
     report = velocity.repair(damaged, tmp_path / "new")
     assert report == velocity.RepairReport(True, COUNT - COUNT // 10, [])
     assert contents(tmp_path / "new") == contents(damaged)
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_what_is_not_damaged_is_saved(damaged, tmp_path, seed):
-    """A few bytes anywhere: a document or few are lost, and named or placed."""
+def test_uncorrupted_documents_are_recovered(damaged, tmp_path, seed):
+    """Corrupting three bytes anywhere loses few documents, and the report names the file."""
     wanted, chance = contents(damaged), random.Random(seed)
     file = chance.choice(sorted(damaged.glob("*.seg")))
     data = bytearray(file.read_bytes())
@@ -66,7 +66,7 @@ def test_what_is_not_damaged_is_saved(damaged, tmp_path, seed):
     assert file.read_bytes() == data
 
 
-def test_a_damaged_manifest_is_used_as_far_as_it_can_be(damaged, tmp_path):
+def test_readable_part_of_a_corrupt_manifest_is_used(damaged, tmp_path):
     wanted, manifest = contents(damaged), damaged / "MANIFEST"
     data = bytearray(manifest.read_bytes())
     data[17] ^= 1
@@ -76,7 +76,7 @@ def test_a_damaged_manifest_is_used_as_far_as_it_can_be(damaged, tmp_path):
     assert contents(tmp_path / "new") == wanted
 
 
-def test_without_a_manifest_documents_remain(damaged, tmp_path):
+def test_documents_are_recovered_without_a_manifest(damaged, tmp_path):
     wanted = contents(damaged)
     (damaged / "MANIFEST").unlink()
     report = velocity.repair(damaged, tmp_path / "new")
@@ -88,7 +88,7 @@ def test_without_a_manifest_documents_remain(damaged, tmp_path):
         }
 
 
-def test_a_lost_file_is_named(damaged, tmp_path):
+def test_missing_segment_is_reported(damaged, tmp_path):
     file = max(damaged.glob("*.seg"), key=lambda path: path.stat().st_size)
     file.unlink()
     report = velocity.repair(damaged, tmp_path / "new")
@@ -96,17 +96,17 @@ def test_a_lost_file_is_named(damaged, tmp_path):
     assert not report.ok
 
 
-def test_what_is_refused(damaged, tmp_path):
-    with pytest.raises(BackupError, match="in its place"):
+def test_invalid_source_or_target_is_rejected(damaged, tmp_path):
+    with pytest.raises(BackupError, match="cannot repair a database in place"):
         velocity.repair(damaged, damaged)
-    with pytest.raises(BackupError, match="in its place"):
+    with pytest.raises(BackupError, match="cannot repair a database in place"):
         velocity.repair(damaged, damaged / "new")
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "mine.txt").write_text("x")
     with pytest.raises(BackupError, match="is not empty"):
         velocity.repair(damaged, tmp_path / "full")
     for path in ("absent", "full"):
-        with pytest.raises(ConfigError, match="there is no database"):
+        with pytest.raises(ConfigError, match="no database found"):
             velocity.repair(tmp_path / path, tmp_path / "new")
     with velocity.open(damaged), pytest.raises(DatabaseLockedError):
         velocity.repair(damaged, tmp_path / "new")

@@ -1,4 +1,4 @@
-"""Damage to a header, block table, footer or manifest does not cost repair the documents behind it."""
+"""repair recovers the documents even if a header, block table, footer or manifest is corrupt."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ def small(store):
 
 
 def add_runs(store, *counts):
-    """A life for each count, which leaves a run of each family."""
+    """Open the database once per count. Each session leaves one run in each run group."""
     first = 0
     for count in counts:
         with store.open() as db:
@@ -28,7 +28,7 @@ def add_runs(store, *counts):
         first += count
 
 
-def test_a_cold_read_passes_the_runs_that_lack_its_document(persistent):
+def test_cold_read_skips_runs_without_the_document(persistent):
     add_runs(persistent, 20_000, 4000, 1000)
     oldest, *newer = (str(run.path) for run in listed(persistent.path, MAPS))
     assert len(newer) == 2
@@ -48,7 +48,7 @@ def test_a_cold_read_passes_the_runs_that_lack_its_document(persistent):
     assert len(runs) - runs.count(oldest) < 150
 
 
-def test_a_damaged_filter_loses_no_document(persistent):
+def test_corrupt_bloom_filter_loses_no_document(persistent):
     add_runs(persistent, 20_000)
     (run,) = listed(persistent.path, MAPS)
     assert run.pages > run.root + 1
@@ -57,10 +57,10 @@ def test_a_damaged_filter_loses_no_document(persistent):
     assert run.path.name in error
     with small(persistent) as db:
         assert all(str(n) in db["jobs"] for n in range(20_000))
-        assert "built anew" in db.health().checks["recovery"]
+        assert "indexes were rebuilt" in db.health().checks["recovery"]
 
 
-def test_maps_that_are_read_much_are_joined(persistent):
+def test_frequently_read_keydir_runs_are_merged(persistent):
     add_runs(persistent, 20_000, 100)
     trees, maps = (listed(persistent.path, family) for family in (TREES, MAPS))
     assert len(trees) == len(maps) == 2
@@ -70,7 +70,7 @@ def test_maps_that_are_read_much_are_joined(persistent):
     assert listed(persistent.path, TREES) == trees
 
 
-def test_trees_that_are_read_much_are_joined(persistent):
+def test_frequently_read_tree_runs_are_merged(persistent):
     with small(persistent) as db:
         db.create_collection("jobs").create_index("name", unique=True)
     for first, end in (0, 20_000), (20_000, 20_100):
@@ -82,21 +82,21 @@ def test_trees_that_are_read_much_are_joined(persistent):
         eventually(lambda: oldest not in listed(persistent.path, TREES))
 
 
-def test_large_runs_of_trees_are_joined_late(persistent):
-    """Those of maps are joined when they are four."""
+def test_large_tree_runs_are_merged_lazily(persistent):
+    """Keydir runs, in contrast, are merged as soon as there are four."""
     names = (f"{n:0>8}{'.' * 500}" for n in range(16_000))
-    for life in range(1, 9):
+    for session in range(1, 9):
         with persistent.open() as db:
             db.create_collection("jobs", if_not_exists=True).put_many(
                 (next(names), {}) for _ in range(2000)
             )
-        assert len(listed(persistent.path, TREES)) == (life if life < 8 else 1)
+        assert len(listed(persistent.path, TREES)) == (session if session < 8 else 1)
         assert len(listed(persistent.path, MAPS)) < 4
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_leaves_that_are_copied_keep_keys_and_counts(persistent, seed):
-    """Keys come in long rows, and some go or fall between others."""
+def test_merge_that_copies_leaves_preserves_keys_and_counts(persistent, seed):
+    """Keys arrive in long sequences. Some are deleted, and some fall between existing keys."""
     chance, expected = random.Random(seed), {}
     for first in chance.sample(range(0, 24_000, 4000), 6):
         with persistent.open() as db:
@@ -119,4 +119,4 @@ def test_leaves_that_are_copied_keep_keys_and_counts(persistent, seed):
         for limit in chance.sample(range(24_000), 30):
             assert jobs.count({"n": {"$lt": limit}}) == sum(n < limit for n in expected.values())
         assert list(jobs) == [doc.id for doc in jobs.find(sort="n")] == sorted(expected)
-        assert "built anew" not in db.health().checks["recovery"]
+        assert "indexes were rebuilt" not in db.health().checks["recovery"]

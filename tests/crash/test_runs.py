@@ -1,4 +1,4 @@
-"""Runs: what a closed database keeps of its indexes and ordered ids, so that opening need not build them."""
+"""Sorted runs (SSTables) store indexes and ordered ids, so that open need not rebuild them."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from support.store import Store, contents
 from support.waiting import eventually
 from velocity._core import engine
 
-EMPTY = 2048  # bytes of an index of which nothing is in memory
+EMPTY = 2048  # bytes of an index with no keys in memory
 
 
 @pytest.fixture
-def small_journals():
+def small_write_buffer():
     engine.write_buffer_size_set(20_000)
     yield
     engine.write_buffer_size_set(0)
@@ -49,7 +49,7 @@ def memory(jobs):
 
 
 def check(jobs, expected):
-    """Each index against the documents."""
+    """Check each index against the expected documents."""
     assert contents(jobs).keys() == expected.keys()
     for query, matches in [
         ({"n": 5}, lambda d: d["n"] == 5),
@@ -67,7 +67,7 @@ def check(jobs, expected):
     assert [doc["name"] for doc in jobs.find(sort="-name", limit=5)] == names[::-1][:5]
 
 
-def test_indexes_are_there_without_being_built(durable):
+def test_indexes_open_without_a_rebuild(durable):
     with durable.open() as db:
         fill(db)
     with durable.open() as db:
@@ -80,7 +80,7 @@ def test_indexes_are_there_without_being_built(durable):
         check(jobs, {f"job{n}": document(n) for n in range(3000)})
 
 
-def test_an_index_that_was_built_over_lists_is_there_too(durable):
+def test_multikey_index_opens_without_a_rebuild(durable):
     with durable.open() as db:
         fill(db).create_index("tags")
     with durable.open() as db:
@@ -89,10 +89,10 @@ def test_an_index_that_was_built_over_lists_is_there_too(durable):
 
 
 def test_opening_reads_one_page_of_a_run(durable):
-    """However long it is."""
+    """The size of the run does not matter."""
     with durable.open() as db:
         list(fill(db, 5000).scan(limit=1))
-    read, opener = [], threading.get_ident()  # memory-first goes on to read behind
+    read, opener = [], threading.get_ident()  # memory-first also reads in the background
 
     def watch(point, path, to, done, error):
         if done and point == "read" and threading.get_ident() == opener:
@@ -109,7 +109,7 @@ def test_opening_reads_one_page_of_a_run(durable):
     assert memory(db["jobs"])["n_1"] == EMPTY
 
 
-def test_the_first_scan_goes_on_from_the_ids_in_order(durable):
+def test_first_scan_reads_ordered_ids_from_runs(durable):
     with durable.open() as db:
         jobs = fill(db)
         ids = list(jobs)
@@ -117,13 +117,13 @@ def test_the_first_scan_goes_on_from_the_ids_in_order(durable):
     with durable.open() as db:
         before = db.stats().extra["index_memory"]
         assert [doc.id for doc in db["jobs"].scan(limit=3)] == ids[:3]
-        if durable.mode != "memory-first":  # which brings in the rest behind
+        if durable.mode != "memory-first":  # which loads the rest in the background
             assert db.stats().extra["index_memory"] < before + 50_000
         assert list(db["jobs"]) == ids
 
 
-def test_what_was_read_of_indexes_is_given_back(bounded):
-    """It takes a part of the cache at most."""
+def test_loaded_index_pages_are_evicted(bounded):
+    """Loaded index pages use at most a fraction of the cache."""
     with bounded.open() as db:
         list(fill(db, 20_000).scan(limit=1))
     with bounded.open(cache_size="1MB") as db:
@@ -143,8 +143,8 @@ def test_what_was_read_of_indexes_is_given_back(bounded):
         read_all()
 
 
-def test_a_life_of_many_runs(durable, small_journals):
-    """Written and joined beside writers, and by many who open it for a moment."""
+def test_indexes_stay_correct_across_many_flushes_and_merges(durable, small_write_buffer):
+    """Runs are flushed and merged during writes, and across many short sessions."""
     chance = random.Random(f"{durable.mode} runs")
     expected = {}
     for turn in range(12):
@@ -166,7 +166,7 @@ def test_a_life_of_many_runs(durable, small_journals):
         check(db["jobs"], expected)
 
 
-def test_few_are_left_of_many_short_lives(durable):
+def test_many_short_sessions_leave_few_runs(durable):
     with durable.open() as db:
         fill(db, 100)
     for n in range(40):
@@ -175,7 +175,7 @@ def test_few_are_left_of_many_short_lives(durable):
     assert len(runs(durable.path)) < 10
 
 
-def test_unique_keys_are_looked_for_on_disk(durable):
+def test_unique_constraint_checks_keys_on_disk(durable):
     with durable.open() as db:
         fill(db)
     with durable.open() as db:
@@ -185,7 +185,7 @@ def test_unique_keys_are_looked_for_on_disk(durable):
         db["jobs"].put("other", document(1234))
 
 
-def test_what_expired_meanwhile_leaves_its_indexes(durable):
+def test_documents_that_expired_while_closed_leave_the_indexes(durable):
     with durable.open() as db:
         jobs = fill(db, 50)
         for n in range(50, 60):
@@ -196,7 +196,7 @@ def test_what_expired_meanwhile_leaves_its_indexes(durable):
         check(jobs, {f"job{n}": document(n) for n in range(50)})
 
 
-def test_each_mode_takes_them_over(durable):
+def test_runs_are_adopted_in_every_storage_mode(durable):
     with durable.open() as db:
         fill(db)
     for mode in ("persistent", "memory-first", "hybrid"):
@@ -206,7 +206,7 @@ def test_each_mode_takes_them_over(durable):
             assert "job1" in {doc.id for doc in db["jobs"].find({"n": 50})}
 
 
-def test_after_a_crash_only_what_came_last_is_added(durable):
+def test_recovery_only_applies_the_log_tail_to_indexes(durable):
     with durable.open() as db:
         list(fill(db, 500))
     expected = {f"job{n}": document(n) for n in range(500)}
@@ -232,8 +232,8 @@ def test_after_a_crash_only_what_came_last_is_added(durable):
             check(db["jobs"], expected)
 
 
-def test_the_list_follows_beside_writers(durable, small_journals):
-    """So that little is behind it whenever the process is killed."""
+def test_run_manifest_is_stored_during_writes(durable, small_write_buffer):
+    """The log tail stays short, whenever the process is killed."""
     with durable.open(flush_interval=0.001) as db:
         jobs = fill(db, 0)
         for n in range(3000):
@@ -247,18 +247,18 @@ def test_the_list_follows_beside_writers(durable, small_journals):
 
 
 def damages(path):
-    """Ways to spoil what is kept of the indexes."""
+    """Yield (description, function) for each way to corrupt the stored indexes."""
     first = runs(path)[0]
     pages = first.stat().st_size // 4096
-    yield "the list is gone", lambda to: (to / "RUNS").unlink()
-    yield "a run is gone", lambda to: (to / first.name).unlink()
-    yield "a run is cut", lambda to: (to / first.name).write_bytes(first.read_bytes()[:-4096])
+    yield "missing run manifest", lambda to: (to / "RUNS").unlink()
+    yield "missing run", lambda to: (to / first.name).unlink()
+    yield "truncated run", lambda to: (to / first.name).write_bytes(first.read_bytes()[:-4096])
     for page in range(pages):
         place = page * 4096 + (page * 977) % 4096
         yield f"page {page}", lambda to, place=place: flip(to / first.name, place, place % 8)
 
 
-def test_damage_costs_time_and_nothing_else(durable):
+def test_corrupt_runs_are_rebuilt_without_data_loss(durable):
     with durable.open() as db:
         list(fill(db, 1200))
     expected = {f"job{n}": document(n) for n in range(1200)}
@@ -266,14 +266,16 @@ def test_damage_costs_time_and_nothing_else(durable):
     for what, damage in damages(durable.path):
         image(durable.path, copy)
         damage(copy)
-        assert velocity.verify(copy).ok == (what == "the list is gone"), what
+        assert velocity.verify(copy).ok == (what == "missing run manifest"), what
         with Store(durable.mode, copy).open() as db:
             jobs = db["jobs"]
-            for index in jobs.indexes:  # to the last page
+            for index in jobs.indexes:  # reads every page
                 assert len(engine.find_index(jobs, index.name).scan()) == index.entries
             check(jobs, expected)
             jobs.put("job7", document(7) | {"n": 50})
-            assert ("built anew" in db.health().checks["recovery"]) == (what != "the list is gone")
+            assert ("indexes were rebuilt" in db.health().checks["recovery"]) == (
+                what != "missing run manifest"
+            )
         assert velocity.verify(copy).ok
         with Store(durable.mode, copy).open() as db:
             assert memory(db["jobs"])["n_1"] == EMPTY, what
@@ -281,7 +283,7 @@ def test_damage_costs_time_and_nothing_else(durable):
 
 
 def crashed_with_a_tail(store):
-    """A copy whose log has changes that its runs lack, and what it holds."""
+    """Return a crash image with changes after the last checkpoint, and its documents."""
     with store.open() as db:
         fill(db, 500)
     expected = {f"job{n}": document(n) for n in range(500)}
@@ -294,7 +296,7 @@ def crashed_with_a_tail(store):
 
 
 def test_opening_when_no_run_can_be_written(durable):
-    """Each write of an opening fails in turn, with all that follow: indexes are right, or it says why not."""
+    """All writes fail from the nth of the open on. Indexes are correct, or open raises."""
     crashed, expected = crashed_with_a_tail(durable)
     recoveries = []
     for after in range(8):
@@ -307,11 +309,11 @@ def test_opening_when_no_run_can_be_written(durable):
             check(db["jobs"], expected)
             recoveries.append(db.health().checks["recovery"])
         db.close()
-    assert any("built anew" in recovery for recovery in recoveries)
+    assert any("indexes were rebuilt" in recovery for recovery in recoveries)
 
 
-def test_who_only_reads_takes_them_up_after_a_crash(durable):
-    """It writes no file for that, and builds no index."""
+def test_read_only_process_adopts_runs_after_a_crash(durable):
+    """It writes no file and rebuilds no index."""
     crashed, expected = crashed_with_a_tail(durable)
     before = {path.name: path.stat() for path in crashed.path.iterdir()}
     with crashed.open(read_only=True) as db:
@@ -321,7 +323,7 @@ def test_who_only_reads_takes_them_up_after_a_crash(durable):
 
 
 def test_a_kill_just_after_segments_were_replaced(durable):
-    """Compaction has the runs listed before the manifest names its output."""
+    """Compaction stores the run manifest before the manifest lists its output."""
     images = []
 
     def watch(point, path, to, done, error):
@@ -343,7 +345,7 @@ def test_a_kill_just_after_segments_were_replaced(durable):
 
 
 @pytest.mark.parametrize("listed", [True, False])
-def test_the_very_first_scan_builds_nothing(durable, listed):
+def test_first_scan_does_not_build_the_id_tree(durable, listed):
     with durable.open() as db:
         db.create_collection("jobs")
     with durable.open() as db:

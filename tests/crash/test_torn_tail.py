@@ -1,4 +1,4 @@
-"""The unsynced end of the log, lost or garbled: cut off and told; everything synced before is there."""
+"""A lost or garbled unsynced log tail is truncated and reported. All synced data survives."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ FLUSHED, AFTER = 60, 40
 
 @pytest.fixture
 def crash(durable):
-    """(store, image of its directory, last segment's name, its size when flushed, its size at the crash)."""
-    db = durable.open(flush_interval=3600)  # nothing is synced but by flush
+    """Return (store, crash image, last segment's name, its flushed size, its final size)."""
+    db = durable.open(flush_interval=3600)  # only flush() syncs
     history = History("torn")
     for name in history.models:
         db.create_collection(name)
@@ -36,7 +36,7 @@ def places(flushed, size, count=12):
 
 
 def attempt(crash, damage):
-    """Open a copy after damage(path of the last segment); how many steps are there, and what health says."""
+    """Open a copy after damage(last segment). Return (steps recovered, health check text)."""
     durable, directory, name, _, _ = crash
     store = Store(durable.mode, image(directory, directory.parent / "copy"))
     damage(store.path / name)
@@ -45,7 +45,7 @@ def attempt(crash, damage):
         steps = History("torn").find(found, FLUSHED, FLUSHED + AFTER)
         checks = db.health().checks
         db.put("one", "after", {"n": 1})
-    with store.open() as db:  # the cut is clean: what is written after it stays
+    with store.open() as db:  # writes after the truncation survive
         assert db["one"]["after"].fields == {"n": 1}
         db.delete("one", "after")
         assert {each: contents(db[each]) for each in db.list_collections()} == found
@@ -55,13 +55,13 @@ def attempt(crash, damage):
     return steps, " ".join(checks.values())
 
 
-def test_without_damage_all_is_there(crash):
-    steps, told = attempt(crash, lambda path: None)
+def test_intact_tail_is_recovered(crash):
+    steps, reported = attempt(crash, lambda path: None)
     assert steps == FLUSHED + AFTER
-    assert "torn" not in told
+    assert "torn" not in reported
 
 
-def test_cut_off(crash):
+def test_truncated_tail_recovers_a_prefix(crash):
     *_, flushed, size = crash
     kept = []
     for place in places(flushed, size):
@@ -72,14 +72,14 @@ def test_cut_off(crash):
     assert len(set(kept)) > 4
 
 
-def test_cut_off_in_the_middle_of_a_frame_is_told(crash):
+def test_truncation_inside_a_frame_is_reported(crash):
     *_, flushed, size = crash
-    steps, told = attempt(crash, lambda path: cut(path, size - 8))
+    steps, reported = attempt(crash, lambda path: cut(path, size - 8))
     assert FLUSHED <= steps < FLUSHED + AFTER
-    assert "torn" in told or "cut" in told
+    assert "torn tail" in reported
 
 
-def test_zeroed(crash):
+def test_zeroed_tail_recovers_a_prefix(crash):
     *_, flushed, size = crash
     kept = []
     for place in places(flushed, size, 6):
@@ -91,33 +91,33 @@ def test_zeroed(crash):
     assert kept[0] == FLUSHED
 
 
-def test_garbled(crash):
+def test_garbled_tail_is_reported(crash):
     *_, flushed, size = crash
     for place in places(flushed, size, 8)[:-1]:
         garbage = bytes((place + n * 37) % 255 + 1 for n in range(min(64, size - place)))
-        steps, told = attempt(
+        steps, reported = attempt(
             crash, lambda path, place=place, garbage=garbage: overwrite(path, place, garbage)
         )
         assert FLUSHED <= steps < FLUSHED + AFTER
-        assert "torn" in told or "cut" in told
+        assert "torn tail" in reported
 
 
 def test_pages_written_out_of_order(crash):
-    """Only the first of the unsynced pages is missing: what follows it is not served."""
+    """Only the first unsynced page is missing. The frames after it must not be served."""
     *_, flushed, size = crash
     steps, _ = attempt(crash, lambda path: overwrite(path, flushed, bytes(64)))
     assert steps == FLUSHED
 
 
-def test_one_bit(crash):
+def test_bit_flip_in_the_tail_is_reported(crash):
     *_, flushed, size = crash
     for place in places(flushed, size, 10)[:-1]:
-        steps, told = attempt(crash, lambda path, place=place: flip(path, place + 1, 2))
+        steps, reported = attempt(crash, lambda path, place=place: flip(path, place + 1, 2))
         assert FLUSHED <= steps < FLUSHED + AFTER
-        assert "torn" in told or "cut" in told
+        assert "torn tail" in reported
 
 
-def test_garbage_beyond_the_end(crash):
+def test_garbage_after_the_last_frame_loses_nothing(crash):
     *_, size = crash
     steps, _ = attempt(crash, lambda path: overwrite(path, size, b"\x7f" * 100))
     assert steps == FLUSHED + AFTER

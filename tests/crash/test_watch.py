@@ -1,4 +1,4 @@
-"""A watch over kill -9 and failing disks: what it saw is what is there, and it goes on where it was."""
+"""Change streams under SIGKILL and disk errors deliver only committed changes, and can resume."""
 
 from __future__ import annotations
 
@@ -15,9 +15,12 @@ from velocity import CorruptionError, StorageError
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sync_writes", [False, True])
-def test_a_consumer_that_is_killed_goes_on(sync_writes, durable):
-    """Writer and consumer are one process, killed again and again. The consumer acknowledges each event after it
-    has it; what the next one reads follows on. In the end all changes were consumed once: the counts match."""
+def test_killed_consumer_resumes_without_gaps(sync_writes, durable):
+    """One process writes and consumes, and is killed repeatedly.
+
+    It acknowledges each event after receiving it, and its successor resumes there. The counts show
+    that every change was consumed exactly once.
+    """
     settings = durable.settings(sync_writes=sync_writes)
     consumed = 0
     for _ in range(6):
@@ -28,13 +31,13 @@ def test_a_consumer_that_is_killed_goes_on(sync_writes, durable):
     users = durable.open(sync_writes=sync_writes)["users"]
     events = drain(users.watch(since=0))
     places(events)
-    # Each put counts up: no write was lost below one that was consumed.
+    # Each put increments n, so a gap would be a lost write before a consumed one.
     assert [event.document["n"] for event in events] == list(range(1, len(events) + 1))
     assert len(events) >= consumed
     assert replay(events) == contents(users)
 
 
-def test_a_write_that_is_undone_is_never_seen(durable):
+def test_rolled_back_write_is_never_delivered(durable):
     db = durable.open(sync_writes=True)
     users = db.create_collection("users")
     users.put("a", {"n": 1})
@@ -50,7 +53,7 @@ def test_a_write_that_is_undone_is_never_seen(durable):
         db.close()
 
 
-def test_a_write_is_seen_when_it_is_acknowledged(durable):
+def test_write_is_delivered_once_acknowledged(durable):
     users = durable.open(sync_writes=True).create_collection("users")
     watch = users.watch()
     for n in range(20):
@@ -58,14 +61,14 @@ def test_a_write_is_seen_when_it_is_acknowledged(durable):
         assert [event.document["n"] for event in drain(watch)] == [n]
 
 
-def test_expiry_is_seen_with_synced_writes(durable):
+def test_expiry_is_delivered_with_sync_writes(durable):
     users = durable.open(sync_writes=True).create_collection("users")
     watch = users.watch()
     users.put("a", {}, ttl=0.01)
     assert [event.kind for event in take(watch, 2)] == ["insert", "expire"]
 
 
-def test_a_read_that_fails_may_be_tried_again(durable):
+def test_failed_read_can_be_retried(durable):
     users = durable.open().create_collection("users")
     watch = users.watch()
     users.put_many((f"u{n}", {"n": n}) for n in range(500))
@@ -77,12 +80,12 @@ def test_a_read_that_fails_may_be_tried_again(durable):
 
 @pytest.mark.parametrize("after", [1, 2])
 def test_a_read_that_fails_halfway_loses_nothing(after, durable):
-    """What was found before comes first, then the error."""
+    """The events read before the failure are delivered first, then the error is raised."""
     db = durable.open()
     users, other = db.create_collection("users"), db.create_collection("other")
     watch = users.watch()
     users.put("a", {})
-    other.put("large", {"text": "x" * 100_000})  # it takes another read to get past it
+    other.put("large", {"text": "x" * 100_000})  # skipping it takes another read
     users.put("b", {})
     with fault("read", errno.EIO, after):
         assert watch.next(0).id == "a"
@@ -91,7 +94,7 @@ def test_a_read_that_fails_halfway_loses_nothing(after, durable):
     assert [event.id for event in drain(watch)] == ["b"]
 
 
-def test_damage_is_named(persistent):
+def test_corruption_error_names_the_segment(persistent):
     db = persistent.open()
     users = db.create_collection("users")
     users.put("a", {"text": "needle"})

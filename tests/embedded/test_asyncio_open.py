@@ -1,4 +1,4 @@
-"""velocity.aio.open, and an event loop that never waits for the disk."""
+"""velocity.aio.open, and calls that never block the event loop on disk I/O."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_open_by_await_and_by_async_with(settings):
     assert run_async(main()) == ([] if settings["data_dir"] is None else ["users"])
 
 
-def test_refusals_of_open(settings, store):
+def test_open_rejects_invalid_settings(settings, store):
     async def main():
         with pytest.raises(velocity.ConfigError, match="colour"):
             async with velocity.aio.open(**settings, colour="red"):
@@ -51,8 +51,8 @@ def test_refusals_of_open(settings, store):
     run_async(main())
 
 
-def test_every_method_is_mirrored():
-    """What VelocityDB and Collection have, their mirrors have with the same parameters, as coroutines."""
+def test_every_method_has_an_async_counterpart():
+    """The async classes have every public member of the sync ones, with methods as coroutines."""
     pairs = [
         (velocity.VelocityDB, velocity.aio.AsyncVelocityDB),
         (velocity.Collection, velocity.aio.AsyncCollection),
@@ -68,8 +68,8 @@ def test_every_method_is_mirrored():
                 )
 
 
-def test_the_loop_is_not_blocked_by_what_waits_for_the_disk(durable):
-    """Work that may wait runs on another thread: the threads that consume our arguments tell."""
+def test_blocking_calls_run_outside_the_loop_thread(durable):
+    """Blocking work runs on another thread, as shown by which thread consumes the arguments."""
 
     async def main():
         loop_thread = threading.get_ident()
@@ -94,7 +94,7 @@ def test_the_loop_is_not_blocked_by_what_waits_for_the_disk(durable):
         assert contents(db["users"]) == {"b": (1, {}), "c": (1, {})}
 
 
-def test_the_loop_turns_while_the_disk_is_awaited(durable):
+def test_loop_keeps_running_during_syncs(durable):
     """Each sync is held until the event loop has run a callback, which a blocked loop cannot."""
 
     async def main():

@@ -1,4 +1,7 @@
-"""Consistency on one node: a collection has one level, writes use it, reads may name a weaker one."""
+"""Consistency levels on one node.
+
+Writes must use the collection's level, and reads may request a weaker one.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,7 @@ READS = {
 @pytest.mark.parametrize(
     ("own", "named"), list(itertools.product(LEVELS, LEVELS)), ids=lambda level: level.value
 )
-def test_rules(own, named, store):
+def test_writes_require_the_same_level_and_reads_allow_weaker(own, named, store):
     db = store.open()
     for name, write in WRITES.items():
         users = db.create_collection(name, consistency=own)
@@ -71,7 +74,7 @@ def test_strings_are_accepted(users):
 
 
 @pytest.mark.parametrize("level", ["sometimes", 1, "", range(3)], ids=str)
-def test_unknown_levels(level, users):
+def test_unknown_levels_are_rejected(level, users):
     users.insert("a", {})
     for call in (
         lambda: users.insert("b", {}, consistency=level),
@@ -82,7 +85,7 @@ def test_unknown_levels(level, users):
     assert list(users) == ["a"]
 
 
-def test_the_default_of_the_database(store):
+def test_default_consistency_applies_to_new_collections(store):
     db = store.open(default_consistency="quorum")
     db.create_collection("users").insert("a", {}, consistency="quorum")
     db.create_collection("logs", consistency="local").insert("a", {}, consistency="local")
@@ -91,7 +94,7 @@ def test_the_default_of_the_database(store):
     assert db["users"].get("a", consistency="eventual").id == "a"
 
 
-def test_a_level_is_kept_whatever_the_default_becomes(durable):
+def test_collection_keeps_its_level_when_the_default_changes(durable):
     durable.open(default_consistency="strong").create_collection("users").insert("a", {})
     db = durable.reopen(default_consistency="local")
     with pytest.raises(ConsistencyError, match="strong"):
@@ -100,7 +103,7 @@ def test_a_level_is_kept_whatever_the_default_becomes(durable):
     assert db.create_collection("users", if_not_exists=True)["a"].version == 2
 
 
-def test_another_level_is_refused_for_an_existing_collection(db):
+def test_different_level_is_rejected_for_an_existing_collection(db):
     db.create_collection("users", consistency="strong")
     with pytest.raises(ConsistencyError, match="strong"):
         db.create_collection("users", consistency="local", if_not_exists=True)
@@ -120,7 +123,7 @@ def test_everything_works_at_every_level(level, store):
     assert len(users) == 9
 
 
-def test_on_the_database(db):
+def test_database_methods_accept_a_consistency_level(db):
     db.create_collection("users", consistency="strong")
     db.insert("users", "a", {"n": 1}, consistency="strong")
     assert db.get("users", "a", consistency="local")["n"] == 1

@@ -32,7 +32,7 @@ def storable(value):
     raise TypeError(f"{value!r} has no place in a document")
 
 
-def test_default_makes_the_others(tmp_path):
+def test_default_converts_unsupported_values(tmp_path):
     id = UUID(int=7)
     with velocity.open(tmp_path / "data", default=storable) as db:
         things = db.create_collection("things")
@@ -61,16 +61,16 @@ def test_default_makes_the_others(tmp_path):
             things.put("b", {"x": object()})
         with (
             velocity.open(tmp_path / "data") as other,
-            pytest.raises(SchemaError, match=r"x: .*'decimal.Decimal'"),
+            pytest.raises(SchemaError, match=r"x.*unsupported type decimal\.Decimal"),
         ):
             other["things"].put("b", {"x": Decimal(1)})
         assert len(things) == 1
 
 
-def test_a_default_that_gives_nothing_better():
+def test_default_that_returns_an_unsupported_value_raises():
     with velocity.open(default=lambda value: value) as db:
         things = db.create_collection("things")
-        with pytest.raises(SchemaError, match="'object'"):
+        with pytest.raises(SchemaError, match="unsupported type object"):
             things.put("a", {"x": object()})
     with velocity.open(default=lambda value: [object()]) as db, pytest.raises(SchemaError):
         db.create_collection("things").put("a", {"x": object()})

@@ -1,4 +1,4 @@
-"""db.memoize: results are kept by their arguments, and one key is computed by one caller at a time."""
+"""db.memoize caches results by their arguments, and only one caller at a time computes a key."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Point:
     x: int
 
 
-# No two of these are the same arguments.
+# All of these must have different cache keys.
 DIFFERENT = [
     (1,),
     (1.0,),
@@ -75,7 +75,7 @@ DIFFERENT = [
 ]
 
 
-def test_arguments_are_told_apart(db):
+def test_different_arguments_have_different_keys(db):
     made = iter(range(1000))
 
     @db.memoize(ttl=60)
@@ -88,7 +88,7 @@ def test_arguments_are_told_apart(db):
     assert number("".join(["a", "b"]), ["ab"]) == number("ab", ["".join(["a", "b"])])
 
 
-def test_it_looks_like_the_function(db):
+def test_wrapper_has_the_functions_metadata_and_cache_methods(db):
     @db.memoize
     def load(n: int) -> dict[str, int]:
         """Loads."""
@@ -97,13 +97,13 @@ def test_it_looks_like_the_function(db):
     assert (load.__name__, load.__doc__, load.__wrapped__(3)) == ("load", "Loads.", {"n": 3})
     assert [load(1), load(1), load(2)] == [{"n": 1}, {"n": 1}, {"n": 2}]
     assert load.cache_info() == (1, 2, None, 2)
-    load(1)["n"] = 9  # every caller has a result of its own
+    load(1)["n"] = 9  # every caller gets its own copy
     assert load(1) == {"n": 1}
     load.cache_clear()
     assert load.cache_info()._asdict() == {"hits": 0, "misses": 0, "maxsize": None, "currsize": 0}
 
 
-def test_results_are_the_same_whether_they_were_kept_or_not(db):
+def test_cached_and_fresh_results_are_equal(db):
     @db.memoize
     def pair():
         return (1, None)
@@ -111,7 +111,7 @@ def test_results_are_the_same_whether_they_were_kept_or_not(db):
     assert pair() == pair() == [1, None]
 
 
-def test_none_is_a_result_and_an_exception_is_not(db):
+def test_none_is_cached_but_exceptions_are_not(db):
     calls = Counter()
 
     @db.memoize
@@ -127,7 +127,7 @@ def test_none_is_a_result_and_an_exception_is_not(db):
     assert calls == {"good": 1, "bad": 3}
 
 
-def test_results_end_with_their_time_to_live(db):
+def test_results_expire_after_their_ttl(db):
     made = iter(range(1_000_000))
 
     @db.memoize(ttl=0.01)
@@ -138,7 +138,7 @@ def test_results_end_with_their_time_to_live(db):
     assert eventually(lambda: number() > first)
 
 
-def test_functions_of_one_name_have_their_own_results(db):
+def test_functions_with_the_same_name_have_separate_caches(db):
     def adds(n):
         @db.memoize
         def add(m):
@@ -192,7 +192,7 @@ def test_threads_compute_a_key_once(db):
     assert work.cache_info()[:2] == (1200 - 20, 20)
 
 
-def test_who_waits_for_a_failure_computes_itself(db):
+def test_waiter_computes_the_result_if_the_first_caller_fails(db):
     started, go = threading.Event(), threading.Event()
     calls = iter(range(10))
 
@@ -260,7 +260,7 @@ def test_coroutines(tmp_path, opened):
     run_async(main())
 
 
-def test_a_cancelled_coroutine_leaves_its_turn(db):
+def test_cancelled_coroutine_lets_a_waiter_compute(db):
     async def main():
         entered = asyncio.Event()
         calls = []
@@ -285,11 +285,11 @@ def test_a_cancelled_coroutine_leaves_its_turn(db):
     run_async(main())
 
 
-def test_named_results_outlive_the_program(tmp_path):
+def test_results_in_a_named_collection_survive_reopening(tmp_path):
     for calls in (1, 0):
         made = []
         with velocity.open(tmp_path) as db:
-            with pytest.raises(ConfigError, match="name of a collection"):
+            with pytest.raises(ConfigError, match="requires a collection name"):
                 db.memoize(len)
 
             @db.memoize(collection="prices")
@@ -301,7 +301,7 @@ def test_named_results_outlive_the_program(tmp_path):
             assert len(made) == calls
 
 
-def test_what_cannot_be_kept(db):
+def test_uncacheable_results_and_functions(db):
     @db.memoize
     def thing():
         return object()
@@ -310,7 +310,7 @@ def test_what_cannot_be_kept(db):
     def large():
         return bytes(5 << 20)
 
-    with pytest.raises(SchemaError, match=r"thing: its result cannot be kept: .*object"):
+    with pytest.raises(SchemaError, match=r"cannot cache the result of .*thing: .*object"):
         thing()
     assert len(large()) == 5 << 20
     assert large.cache_info().currsize == 0

@@ -1,11 +1,11 @@
-"""What notebooks and prompts ask of handles, documents and results."""
+"""Notebook and IPython support of handles, documents and results."""
 
 from __future__ import annotations
 
 import velocity
 
 
-def test_names_are_completed():
+def test_keys_are_tab_completed():
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {"name": "Ada", "age": 36})
@@ -14,7 +14,7 @@ def test_names_are_completed():
         assert users["a"]._ipython_key_completions_() == ["name", "age"]
 
 
-def test_results_are_tables_of_text():
+def test_results_render_as_escaped_html_tables():
     with velocity.open() as db:
         users = db.create_collection("users<b>")
         users.put("<i>", {"name": "<script>alert(1)</script>", "x & y": [1, "<"]})
@@ -27,5 +27,5 @@ def test_results_are_tables_of_text():
         assert "<th>x &amp; y</th>" in shown and "zz…</td>" in shown and "z" * 100 not in shown
         assert "<b>" not in users._repr_html_() and "2 documents" in users._repr_html_()
         users.put_many((str(n), {}) for n in range(60))
-        assert "62 documents, of which 50 are shown" in users.find()._repr_html_()
-        assert "More follow." in users.find(limit=3)._repr_html_()
+        assert "Showing 50 of 62 documents" in users.find()._repr_html_()
+        assert "More documents match." in users.find(limit=3)._repr_html_()

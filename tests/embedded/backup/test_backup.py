@@ -1,4 +1,4 @@
-"""Backups hold a database as it was at one moment, and a restore brings all of it back."""
+"""A backup is a consistent snapshot of a database, and a restore recovers all of it."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def db(request, tmp_path):
 
 
 def everything(db):
-    """All that can be asked of a database."""
+    """Return all observable state of a database."""
     return {
         name: (
             db[name].consistency,
@@ -57,7 +57,7 @@ def fill(db):
     db.create_collection("empty")
 
 
-def test_everything_comes_back(db, tmp_path):
+def test_restore_recovers_all_state(db, tmp_path):
     fill(db)
     report = db.backup(tmp_path / "a.vdb")
     assert (report.documents, report.changes, report.full) == (3001, 3001, True)
@@ -66,13 +66,13 @@ def test_everything_comes_back(db, tmp_path):
     assert restored(tmp_path / "a.vdb", tmp_path / "new") == everything(db)
 
 
-def test_what_changes_before_the_backup_comes_to_it_is_written_once(db, tmp_path):
+def test_document_changed_before_the_scan_reaches_it_is_written_once(db, tmp_path):
     db.create_collection("first")
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": 0}) for n in range(1000))
 
     def progress(documents):
-        if not documents:  # it has only begun
+        if not documents:  # the backup has just started
             users.put_many((f"u{n}", {"n": 1}) for n in range(1100))
             users.delete_many(f"u{n}" for n in range(200))
 
@@ -81,7 +81,7 @@ def test_what_changes_before_the_backup_comes_to_it_is_written_once(db, tmp_path
     assert restored(tmp_path / "backup", tmp_path / "new") == everything(db)
 
 
-def test_a_restored_database_goes_on(db, tmp_path):
+def test_restored_database_is_writable_and_has_a_new_identity(db, tmp_path):
     fill(db)
     db.backup(tmp_path / "a.vdb")
     velocity.restore(tmp_path / "a.vdb", tmp_path / "new")
@@ -97,36 +97,39 @@ def test_a_restored_database_goes_on(db, tmp_path):
     assert not (tmp_path / "b.vdb").exists()
 
 
-def test_a_later_backup_holds_what_changed(tmp_path):
+def test_incremental_backup_contains_only_changes(tmp_path):
     with velocity.open(tmp_path / "data") as db:
         fill(db)
-        whole = db.backup(tmp_path / "mon")
+        full = db.backup(tmp_path / "mon")
         users = db["users"]
         users.update("u0005", {"more": True})
         users.delete_many(["u0010", "u0011"])
         db.create_collection("new").put("first", {"n": 1})
         tuesday = db.backup(tmp_path / "tue", since=tmp_path / "mon")
         assert (tuesday.full, tuesday.changes) == (False, 4)
-        assert tuesday.size < whole.size / 100
+        assert tuesday.size < full.size / 100
         on_tuesday = everything(db)
         users.delete("u0005")
         db.backup(tmp_path / "wed", since=tmp_path / "tue")
         assert restored([tmp_path / "mon", tmp_path / "tue"], tmp_path / "1") == on_tuesday
         days = [tmp_path / day for day in ("mon", "tue", "wed")]
         assert restored(days, tmp_path / "2") == everything(db)
-    for wrong, says in ((days[1:], "holds only what changed"), (days[::2], "does not go on from")):
-        with pytest.raises(BackupError, match=says):
+    for wrong, message in (
+        (days[1:], "is an incremental backup. List the backups in order"),
+        (days[::2], "is not an incremental backup of"),
+    ):
+        with pytest.raises(BackupError, match=message):
             velocity.restore(wrong, tmp_path / "3")
     assert not (tmp_path / "3").exists()
 
 
 @pytest.mark.parametrize("mode", MODES[1:])
-def test_what_was_compacted_away_is_found_by_looking_at_all(tmp_path, mode):
+def test_incremental_backup_after_compaction_scans_all_documents(tmp_path, mode):
     engine.segment_size_set(1 << 16)
     try:
         with velocity.open(tmp_path / "data", storage_mode=mode) as db:
             fill(db)
-            whole = db.backup(tmp_path / "mon")
+            full = db.backup(tmp_path / "mon")
         with velocity.open(tmp_path / "data", storage_mode=mode) as db:
             for n in range(20):
                 db["users"].put_many((f"u{i:04}", {"email": f"{i}@{n}"}) for i in range(500, 900))
@@ -136,7 +139,7 @@ def test_what_was_compacted_away_is_found_by_looking_at_all(tmp_path, mode):
             db.compact()
             report = db.backup(tmp_path / "tue", since=tmp_path / "mon")
             assert not report.full and 400 <= report.changes <= 500
-            assert report.size < whole.size / 10
+            assert report.size < full.size / 10
             assert velocity.verify(tmp_path / "tue").ok
             assert restored([tmp_path / "mon", tmp_path / "tue"], tmp_path / "1") == everything(db)
             db["users"].put("u0001", {"email": "back"})
@@ -149,7 +152,7 @@ def test_what_was_compacted_away_is_found_by_looking_at_all(tmp_path, mode):
         engine.segment_size_set(0)
 
 
-def test_a_later_backup_of_memory_is_whole(tmp_path):
+def test_incremental_backup_of_in_memory_database_is_full(tmp_path):
     with velocity.open() as db:
         fill(db)
         db.backup(tmp_path / "mon")
@@ -160,7 +163,7 @@ def test_a_later_backup_of_memory_is_whole(tmp_path):
             assert restored([tmp_path / file for file in files], new) == everything(db)
 
 
-def test_a_backup_takes_the_place_of_another_only_when_it_is_whole(db, tmp_path):
+def test_existing_file_is_replaced_only_by_a_complete_backup(db, tmp_path):
     fill(db)
     file = tmp_path / "a.vdb"
     db.backup(file)
@@ -171,7 +174,7 @@ def test_a_backup_takes_the_place_of_another_only_when_it_is_whole(db, tmp_path)
 
     with pytest.raises(ZeroDivisionError):
         db.backup(file, progress=stop)
-    with pytest.raises(BackupError, match="take the place"):
+    with pytest.raises(BackupError, match="cannot overwrite its base backup"):
         db.backup(file, since=file)
     assert file.read_bytes() == before
     db.backup(file)
@@ -179,7 +182,7 @@ def test_a_backup_takes_the_place_of_another_only_when_it_is_whole(db, tmp_path)
     assert sorted(p.name for p in tmp_path.iterdir() if p.is_file()) == ["a.vdb"]
 
 
-def test_only_an_empty_directory_is_restored_to(db, tmp_path):
+def test_restore_requires_an_empty_directory(db, tmp_path):
     fill(db)
     db.backup(tmp_path / "a.vdb")
     (tmp_path / "empty").mkdir()
@@ -193,12 +196,12 @@ def test_only_an_empty_directory_is_restored_to(db, tmp_path):
         assert sorted(os.listdir(tmp_path / name)) == there
 
 
-def test_what_is_no_backup(db, tmp_path):
+def test_invalid_backup_files_and_paths_are_rejected(db, tmp_path):
     db.create_collection("a")
     (tmp_path / "text").write_text("nothing of ours")
-    with pytest.raises(CorruptionError, match="no backup"):
+    with pytest.raises(CorruptionError, match="not a VelocityDB backup"):
         velocity.restore(tmp_path / "text", tmp_path / "new")
-    with pytest.raises(CorruptionError, match="no backup"):
+    with pytest.raises(CorruptionError, match="not a VelocityDB backup"):
         db.backup(tmp_path / "a.vdb", since=tmp_path / "text")
     with pytest.raises(StorageError, match="No such file"):
         velocity.restore(tmp_path / "absent", tmp_path / "new")
@@ -206,13 +209,13 @@ def test_what_is_no_backup(db, tmp_path):
         db.backup(tmp_path / "absent" / "a.vdb")
     with pytest.raises(BackupError, match="is a directory"):
         db.backup(tmp_path)
-    with pytest.raises(BackupError, match="names no file"):
+    with pytest.raises(BackupError, match="must contain at least one file"):
         velocity.restore([], tmp_path / "new")
     assert not velocity.verify(tmp_path / "text").ok
     assert not (tmp_path / "new").exists()
 
 
-def test_a_read_only_handle_is_backed_up(tmp_path):
+def test_read_only_handle_can_make_a_backup(tmp_path):
     with velocity.open(tmp_path / "data") as db:
         fill(db)
         wanted = everything(db)
@@ -221,7 +224,7 @@ def test_a_read_only_handle_is_backed_up(tmp_path):
     assert restored(tmp_path / "a.vdb", tmp_path / "new") == wanted
 
 
-def test_a_pipe_stays_one(tmp_path):
+def test_backup_does_not_replace_a_fifo(tmp_path):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     with velocity.open() as db, pytest.raises(velocity.BackupError, match="pipe"):
@@ -229,8 +232,8 @@ def test_a_pipe_stays_one(tmp_path):
     assert pipe.is_fifo()
 
 
-def test_a_backup_for_a_client_ends_twice():
-    """Its connection ends while the server closes."""
+def test_backup_stream_can_be_closed_twice():
+    """The client's connection ends while the server is closing."""
     with velocity.open() as db:
         stream = BackupStream(nullcontext(db._backend.engine), None)
         stream.close()

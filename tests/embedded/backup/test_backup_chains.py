@@ -80,7 +80,7 @@ class History:
             collection.put(id, documents[id][0], ttl=HOUR / 2)
 
     def rejected_write(self):
-        """It gives a number to a field name that does not reach the log."""
+        """The write assigns a name number to a field name that never reaches the log."""
         for name, documents in self.visible(self.model).items():
             for id in list(documents)[:1]:
                 with pytest.raises(velocity.VelocityError):

@@ -46,7 +46,7 @@ def data(tmp_path):
 
 @pytest.mark.parametrize("then", ["nothing", "written", "compacted"])
 @pytest.mark.parametrize("copied", ["closed", "live", "killed"])
-def test_a_copy_that_was_put_back_gets_a_full_backup(data, tmp_path, copied, then, caplog):
+def test_rollback_to_an_older_copy_forces_a_full_backup(data, tmp_path, copied, then, caplog):
     if copied == "killed":
         with Owner(data) as owner:
             owner.do("db['accounts'].put('0', {'value': 1})")
@@ -81,7 +81,7 @@ def test_the_warning_is_logged_by_the_thread_that_makes_the_backup(data, tmp_pat
     assert record.thread == threading.get_ident()
 
 
-def test_writes_that_a_reader_backed_up_and_a_power_failure_took(data, tmp_path):
+def test_power_loss_of_backed_up_writes_forces_a_full_backup(data, tmp_path):
     with Owner(data) as owner:
         owner.do("db['accounts'].put('0', {'value': 1}); db.flush()")
         image(data, tmp_path / "on disk")
@@ -96,7 +96,7 @@ def test_writes_that_a_reader_backed_up_and_a_power_failure_took(data, tmp_path)
 
 
 @pytest.mark.parametrize("compacted", [False, True])
-def test_a_copy_that_undoes_a_drop(data, tmp_path, compacted):
+def test_chain_restores_after_an_older_copy_undoes_a_drop(data, tmp_path, compacted):
     with velocity.open(data) as db:
         db.backup(tmp_path / "sunday")
         db["accounts"].delete("0")
@@ -160,7 +160,7 @@ def test_a_copy_made_after_the_backup_continues_the_chain(data, tmp_path):
     assert (report.full, report.changes) == (False, 3)
 
 
-def test_field_names_that_a_crash_took_do_not_break_the_chain(data, tmp_path):
+def test_field_names_lost_in_a_crash_do_not_break_the_chain(data, tmp_path):
     with velocity.open(data) as db:
         with pytest.raises(velocity.DuplicateKeyError):
             db["accounts"].insert("0", {"never stored": 1})

@@ -1,4 +1,4 @@
-"""A backup that is copied over the files of a database that went on: the backup's documents, or a refusal."""
+"""Copying a file-level backup over a newer database gives the backup's documents, or open fails."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def compacted_then_written(store, db):
 
 @pytest.mark.parametrize("backup", ["closed", "open"])
 @pytest.mark.parametrize("then", [nothing, compacted, opened_again, compacted_then_written])
-def test_a_backup_over_existing_files(durable, tmp_path, backup, then):
+def test_copy_over_existing_files_is_consistent_or_rejected(durable, tmp_path, backup, then):
     durable.verified = False
     db = durable.open()
     write(db, "good")
@@ -53,7 +53,7 @@ def test_a_backup_over_existing_files(durable, tmp_path, backup, then):
         shutil.copytree(durable.path, tmp_path / "backup")
         db = durable.open()
     else:
-        db.compact()  # ends a segment, so that the next one follows on
+        db.compact()  # seals the segment, so that later writes start a new one
         db.flush()
         image(durable.path, tmp_path / "backup")
     write(db, "spoilt")
@@ -77,10 +77,10 @@ def test_a_backup_over_existing_files(durable, tmp_path, backup, then):
     assert {document["value"] for document in durable.open()["users"].values()} == {"good"}
 
 
-def test_the_files_of_a_database_are_not_replaced(tmp_path):
+def test_backup_does_not_overwrite_database_files(tmp_path):
     with velocity.open(tmp_path) as db:
         db.create_collection("users").put("a", {})
         for file in list(tmp_path.iterdir()):
-            with pytest.raises(velocity.BackupError, match="is a file of a database"):
+            with pytest.raises(velocity.BackupError, match="name is reserved in a data directory"):
                 db.backup(file)
     assert velocity.verify(tmp_path).ok

@@ -1,4 +1,4 @@
-"""Going on from a sequence: across restarts, until compaction has rewritten the log; and falling behind."""
+"""Resuming a change stream: across restarts, after compaction, and after falling behind."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def write(users, count=50):
 
 
 @pytest.mark.needs("watch")
-def test_all_from_the_beginning_after_a_restart(durable):
+def test_since_zero_replays_everything_after_a_restart(durable):
     users = durable.open().create_collection("users")
     watch = users.watch()
     write(users)
@@ -32,7 +32,7 @@ def test_all_from_the_beginning_after_a_restart(durable):
 
 
 @pytest.mark.needs("watch")
-def test_from_each_event(durable):
+def test_resume_from_each_event(durable):
     users = durable.open().create_collection("users")
     write(users)
     users = durable.reopen()["users"]
@@ -45,7 +45,7 @@ def test_from_each_event(durable):
 
 
 @pytest.mark.needs("single_node", "watch")
-def test_over_many_segments_and_collections(small_segments, durable):
+def test_resume_across_segments_and_collections(small_segments, durable):
     db = durable.open()
     users, other = db.create_collection("users"), db.create_collection("other")
     for n in range(400):
@@ -61,7 +61,7 @@ def test_over_many_segments_and_collections(small_segments, durable):
 
 
 @pytest.mark.needs("single_node", "watch")
-def test_a_batch_larger_than_a_window_goes_on_in_its_middle(durable):
+def test_resume_inside_a_batch_larger_than_the_read_window(durable):
     users = durable.open().create_collection("users")
     users.insert_many((f"u{n}", {"n": n, "text": "x" * 1000}) for n in range(2000))
     events = drain(users.watch(since=0))
@@ -70,18 +70,18 @@ def test_a_batch_larger_than_a_window_goes_on_in_its_middle(durable):
 
 
 @pytest.mark.needs("sequence_numbers", "watch")
-def test_a_sequence_that_the_log_has_not_reached(db, users):
+def test_sequence_beyond_the_log_raises_history_lost(db, users):
     users.put("a", {})
     newest = db.stats().sequence
-    with pytest.raises(HistoryLostError, match=f"ends at {newest}"):
+    with pytest.raises(HistoryLostError, match=rf"beyond the end of the log \(sequence {newest}\)"):
         users.watch(since=newest + 1)
     if db.config.data_dir:
         assert drain(users.watch(since=newest)) == []
 
 
 @pytest.mark.needs("sequence_numbers", "watch")
-def test_an_event_that_the_log_has_not_reached(db, users):
-    """A power failure took it: what comes in its place would be taken for seen."""
+def test_event_beyond_the_log_raises_history_lost(db, users):
+    """The event was lost in a power failure, so its replacement would be skipped as seen."""
     watch = users.watch()
     users.put("a", {})
     lost = replace(watch.next(0), sequence=db.stats().sequence + 1)
@@ -90,12 +90,12 @@ def test_an_event_that_the_log_has_not_reached(db, users):
 
 
 @pytest.mark.needs("sequence_numbers", "watch")
-def test_compacted_away(durable):
+def test_compacted_history_raises_history_lost(durable):
     db = durable.open()
     users = db.create_collection("users")
     write(users)
     db.compact()
-    with pytest.raises(HistoryLostError, match="compacted away") as caught:
+    with pytest.raises(HistoryLostError, match="removed by compaction") as caught:
         users.watch(since=0)
     floor = caught.value.floor
     assert 0 < floor <= db.stats().sequence
@@ -112,7 +112,7 @@ def test_compacted_away(durable):
 
 
 @pytest.mark.needs("sequence_numbers", "watch")
-def test_history_is_lost_when_all_was_dead(durable):
+def test_history_is_lost_when_compaction_removes_every_record(durable):
     """Compaction leaves no segment at all."""
     db = durable.open()
     users = db.create_collection("users")
@@ -131,7 +131,7 @@ def test_history_is_lost_when_all_was_dead(durable):
 
 
 @pytest.mark.needs("directory", "watch")
-def test_compaction_leaves_alone_what_a_watch_has_still_to_read(small_segments, durable):
+def test_compaction_retains_changes_that_a_stream_has_not_read(small_segments, durable):
     db = durable.open()
     users = db.create_collection("users")
     watch = users.watch()
@@ -148,18 +148,18 @@ def test_compaction_leaves_alone_what_a_watch_has_still_to_read(small_segments, 
     watch.close()
 
 
-def test_memory_only_keeps_a_bounded_ring():
+def test_memory_only_history_is_a_bounded_ring_buffer():
     with velocity.open(max_memory=8 << 20) as db:
         users = db.create_collection("users")
-        slow, quick = users.watch(), users.watch()
+        slow, fast = users.watch(), users.watch()
         memory = db.stats().memory_usage
         for n in range(3000):
             users.put("a", {"n": n, "text": "x" * 1000})
-            assert quick.next(0).document["n"] == n
+            assert fast.next(0).document["n"] == n
         with pytest.raises(HistoryLostError, match="too far behind"):
             slow.next(0)
         assert db.stats().memory_usage < memory + (1 << 20)
-        recent = quick.next  # still at the end
+        recent = fast.next  # still at the end
         users.put("a", {"n": -1})
         event = recent(0)
         assert event.document["n"] == -1
@@ -168,17 +168,17 @@ def test_memory_only_keeps_a_bounded_ring():
         with pytest.raises(HistoryLostError):
             users.watch(since=event.sequence - 2000)
         users.put_many((f"u{n}", {"text": "x" * 1000}) for n in range(700))  # more than the ring
-        for watch in (quick, late):
+        for watch in (fast, late):
             with pytest.raises(HistoryLostError):
                 watch.next(0)
         fresh = users.watch()
         users.put("z", {})
         assert [e.id for e in drain(fresh)] == ["z"]
-        for watch in (slow, quick, late, fresh):
+        for watch in (slow, fast, late, fresh):
             watch.close()
 
 
-def test_memory_only_gives_the_ring_back():
+def test_ring_buffer_is_freed_with_the_last_stream():
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {})
@@ -191,7 +191,7 @@ def test_memory_only_gives_the_ring_back():
             users.watch(since=0)
 
 
-def test_no_room_for_a_ring():
+def test_watch_raises_when_the_ring_buffer_exceeds_max_memory():
     with velocity.open(max_memory=4 << 20) as db:
         users = db.create_collection("users")
         with pytest.raises(velocity.MemoryLimitError):

@@ -1,4 +1,4 @@
-"""An interrupt that a program catches loses no change, wherever in a watch it comes."""
+"""A caught KeyboardInterrupt loses no change, wherever it interrupts a change stream."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from velocity._core.engine import ChangeReader
 def interrupts():
     """A signal whose handler raises KeyboardInterrupt."""
     before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
-    gc.disable()  # what is raised in a callback of the collector's is dropped
+    gc.disable()  # an exception in a garbage collector callback would be swallowed
     yield signal.SIGUSR1
     gc.enable()
-    gc.collect()  # what was dropped on the way is this test's
+    gc.collect()  # collect this test's garbage before the next test
     signal.signal(signal.SIGUSR1, before)
 
 
 def interrupt_after(steps, number):
-    """Let a signal arrive after so many steps; each beginning and end of a call is one.
+    """Deliver a signal after `steps` steps. Each call and each return is one step.
 
-    The interpreter looks for signals as it calls and loops. It must find this one in what is tested, not in the function
-    that is told of the steps: so there one turn of a `for` takes that function off and makes the signal arrive.
+    The interpreter checks for signals at calls and loops. It must find this one in the code under
+    test, not in the profile function. So a single `for` iteration both removes the profile function
+    and raises the signal.
     """
     before = iter(range(steps))
     arrival = zip(map(sys.setprofile, [None]), map(_thread.interrupt_main, [number]))
@@ -42,11 +43,15 @@ def interrupt_after(steps, number):
     sys.setprofile(step)
 
 
-def listen(watch, heard):
-    """Without a call after an event was given: from there on it is not the watch's to lose. In a function of its own
-    because some versions of Python let an interrupt at the end of a loop's turn past the `try` around the loop."""
+def listen(watch, received):
+    """Collect the ids of events, without a call between receiving and storing one.
+
+    An event lost during such a call would not be the stream's fault. This is a separate function
+    because some Python versions let an interrupt at the end of an iteration escape the `try` around
+    the loop.
+    """
     for event in watch:
-        heard += [event.id]
+        received += [event.id]
         if event.id == "d":
             return
 
@@ -58,27 +63,27 @@ def test_an_interrupt_anywhere_loses_nothing(filter, interrupts, users):
     steps, interrupted = 0, True
     while interrupted:
         users.put_many((id, {}) for id in ("a", "b", "c", "d"))
-        heard, interrupted = [], False
+        received, interrupted = [], False
         try:
             interrupt_after(steps, interrupts)
-            listen(watch, heard)
+            listen(watch, received)
             sys.setprofile(None)
         except KeyboardInterrupt:
             interrupted = True
-        heard += [event.id for event in drain(watch)]
-        assert heard == (["b", "c", "d"] if filter else ["a", "b", "c", "d"]), steps
+        received += [event.id for event in drain(watch)]
+        assert received == (["b", "c", "d"] if filter else ["a", "b", "c", "d"]), steps
         steps += 1
     assert steps > 10
 
 
 @pytest.mark.needs("internals")
-def test_a_handler_may_read_the_watch_that_it_interrupts(users):
-    """And a finalizer, as here: `Watch.next` waited for itself."""
-    heard = []
+def test_signal_handler_can_read_the_stream_it_interrupts(users):
+    """The same applies to a finalizer, as used here. `Watch.next` must not deadlock."""
+    received = []
 
     class Listener:
         def __del__(self):
-            heard.extend(drain(watch))
+            received.extend(drain(watch))
 
     def make(*change):
         if change[1] == "u3":
@@ -88,5 +93,5 @@ def test_a_handler_may_read_the_watch_that_it_interrupts(users):
     watch = users.watch()
     watch._reader = watch._events = ChangeReader(users, None, None, None, make)
     users.put_many((f"u{n}", {"n": n}) for n in range(9))
-    heard += drain(watch)
-    assert [change[1] for change in heard] == [f"u{n}" for n in range(9)]
+    received += drain(watch)
+    assert [change[1] for change in received] == [f"u{n}" for n in range(9)]

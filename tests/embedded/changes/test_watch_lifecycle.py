@@ -1,4 +1,4 @@
-"""A watch of the embedded engine across forks, signals, exit and background expiry."""
+"""Change streams of the embedded engine across forks, signals, exit and background expiry."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from velocity import DatabaseClosedError
 
 
 @pytest.mark.needs("watch")
-def test_deleting_what_has_expired_is_an_expiry(persistent):
-    # Nothing else removes it: the log is latched for the reaper until it is due, so look at once.
+def test_deleting_an_expired_document_emits_an_expire_event(persistent):
+    # Delete as soon as the document is due, to get there before the reaper.
     users = persistent.open(flush_interval=1000).create_collection("users")
     watch = users.watch()
     users.insert("short", {}, ttl=0.001)
@@ -32,7 +32,7 @@ def test_deleting_what_has_expired_is_an_expiry(persistent):
 
 
 @pytest.mark.needs("same_process", "single_node")
-def test_a_fork_is_refused(db, users):
+def test_forked_child_cannot_read_the_stream(db, users):
     watch = users.watch()
     users.put("a", {})
     assert run_in_fork(lambda: watch.next(0)) == "DatabaseLockedError"
@@ -40,7 +40,7 @@ def test_a_fork_is_refused(db, users):
     assert watch.next(0).id == "a"
 
 
-def test_an_interrupt_ends_the_wait():
+def test_sigint_interrupts_a_blocked_next():
     code = (
         "import signal, velocity; db = velocity.open(); users = db.create_collection('u')\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"  # ignored in a background job
@@ -55,14 +55,14 @@ def test_an_interrupt_ends_the_wait():
     assert out == "interrupted\n"
 
 
-def test_a_process_ends_while_a_thread_waits(store):
+def test_process_exits_while_a_daemon_thread_waits(store):
     code = (
         "import velocity, threading, json, sys; db = velocity.open(**json.loads(sys.argv[1]))\n"
         "watch = db.create_collection('u').watch()\n"
         "threading.Thread(target=watch.next, daemon=True).start(); db['u'].put('a', {})"
     )
     arguments = [sys.executable, "-c", code, json.dumps(store.settings())]
-    # What the interpreter keeps of a daemon thread is its own to leak.
+    # The interpreter leaks the state of daemon threads.
     env = {**os.environ, "ASAN_OPTIONS": "detect_leaks=0"}
     subprocess.run(arguments, check=True, env=env, timeout=DEADLINE)
 
@@ -72,7 +72,7 @@ def settings(store):
     return {"data_dir": None} | store.settings()
 
 
-def test_close_ends_the_wait_of_another_task(settings):
+def test_close_wakes_another_waiting_task(settings):
     async def main():
         async with velocity.aio.open(**settings) as db:
             users = await db.create_collection("users")

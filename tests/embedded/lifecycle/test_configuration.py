@@ -1,4 +1,4 @@
-"""Settings: accepted forms, and every wrong one refused with the field, the value and what is allowed."""
+"""Settings: accepted forms, and errors that name the setting, its value and the valid values."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("settings", "named"), WRONG, ids=lambda value: str(value)[:40])
-def test_wrong_settings(settings, named, tmp_path):
+def test_invalid_setting_error_names_setting_and_value(settings, named, tmp_path):
     given = {"data_dir": str(tmp_path / "d"), "storage_mode": "persistent"} | settings
     with pytest.raises(ConfigError) as caught:
         VelocityDB(Config(**given))
@@ -100,7 +100,7 @@ def test_from_dict(tmp_path):
     )
 
 
-def test_from_dict_refuses_what_is_not_a_dict():
+def test_from_dict_rejects_a_non_dict():
     with pytest.raises(ConfigError):
         Config.from_dict([("data_dir", "x")])
 
@@ -132,12 +132,12 @@ def test_from_file_that_is_not_toml_names_the_file(text, tmp_path):
         Config.from_file(path)
 
 
-def test_from_file_that_is_absent(tmp_path):
+def test_from_file_with_a_missing_file(tmp_path):
     with pytest.raises((ConfigError, OSError), match=r"absent\.toml"):
         Config.from_file(tmp_path / "absent.toml")
 
 
-def test_an_impossible_write_to_settings_is_refused():
+def test_assigning_an_unknown_attribute_raises():
     config = Config(data_dir="d")
     with pytest.raises(AttributeError):
         config.colour = "red"

@@ -1,4 +1,4 @@
-"""How a process ends that has databases open: by itself, and without a traceback that nobody asked for."""
+"""A process with open databases exits without hanging and without spurious tracebacks."""
 
 from __future__ import annotations
 
@@ -56,17 +56,17 @@ with db:
     work(True, watches)
 """,
     "a scan that was not finished": "scan = users.scan(); next(scan)",
-    "a thread that goes on": """
-def goes_on(begun):
+    "a thread that outlives the main thread": """
+def outlives_main(begun):
     begun.set()
     threading.main_thread().join()
     for n in range(1000):
         users.put("late", {"n": n})
     assert users["late"]["n"] == 999
-work(False, goes_on)
+work(False, outlives_main)
 """,
-    "an event loop that goes on": """
-def goes_on(begun):
+    "an event loop that outlives the main thread": """
+def outlives_main(begun):
     async def main():
         async with velocity.aio.open(sys.argv[1]) as db:
             begun.set()
@@ -74,7 +74,7 @@ def goes_on(begun):
             for n in range(10):
                 await db.put("users", "late", {"n": n})
     asyncio.run(main())
-work(False, goes_on)
+work(False, outlives_main)
 """,
     "a folder that was removed": "shutil.rmtree(sys.argv[1])",
     "a temporary folder": """
@@ -139,14 +139,14 @@ def watches(begun):
 
 
 @pytest.mark.parametrize("name", WATCHERS)
-def test_the_process_ends_when_the_main_thread_fails_while_another_watches(name, tmp_path):
+def test_process_exits_when_main_thread_fails_while_another_watches(name, tmp_path):
     done = run(f"{WATCHERS[name]}\nwork(False, watches)\n1 / 0", tmp_path / "d")
     assert done.returncode == 1
     assert "ZeroDivisionError" in done.stderr
     assert done.stderr.count("Traceback") == 1, done.stderr
 
 
-def test_a_client_in_the_same_process_ends_quietly_too(tmp_path):
+def test_in_process_client_exits_without_a_second_traceback(tmp_path):
     program = """
 users = velocity.connect(*velocity.serve(db, "127.0.0.1:0").addresses)["users"]
 work(False, watches)
@@ -157,16 +157,16 @@ work(False, watches)
     assert done.stderr.count("Traceback") == 1, done.stderr
 
 
-def test_others_go_on_watching_while_a_process_whose_main_thread_has_failed_serves_them(tmp_path):
+def test_remote_streams_continue_after_the_servers_main_thread_fails(tmp_path):
     program = """
-def goes_on(begun):
+def outlives_main(begun):
     begun.set()
     threading.main_thread().join()
     print(*server.addresses, flush=True)
     sys.stdin.read()
 
 server = velocity.serve(db, "127.0.0.1:0")
-work(False, goes_on)
+work(False, outlives_main)
 1 / 0
 """
     command = [sys.executable, "-c", START + program, str(tmp_path / "d")]
@@ -180,23 +180,23 @@ work(False, goes_on)
     assert owner.returncode == 1
 
 
-def test_after_sys_exit_a_watch_goes_on_as_all_threads_do(tmp_path):
+def test_stream_in_another_thread_continues_after_sys_exit(tmp_path):
     program = """
-def goes_on(begun):
+def outlives_main(begun):
     with users.watch() as changes:
         begun.set()
         threading.main_thread().join()
         assert changes.next(timeout=0) is None
         users.put("late", {})
         print(next(changes).id)
-work(False, goes_on)
+work(False, outlives_main)
 sys.exit(3)
 """
     done = run(program, tmp_path / "d")
     assert (done.returncode, done.stdout, done.stderr) == (3, "late\n", "")
 
 
-def test_a_failure_at_exit_that_loses_something_is_told(tmp_path):
+def test_failed_sync_at_exit_is_reported(tmp_path):
     program = """
 from velocity._core import engine
 users.put("last", {})

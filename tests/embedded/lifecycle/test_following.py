@@ -1,4 +1,4 @@
-"""read_only beside the process that owns the directory: all that it writes is seen, in each storage mode."""
+"""A read-only process sees every write of the owner, in each storage mode."""
 
 from __future__ import annotations
 
@@ -60,14 +60,14 @@ def test_every_write_is_seen(owner, reader):
     assert reader.health().checks["replica_lag"] == "ok"
 
 
-def test_a_write_is_seen_without_a_call(owner, reader):
+def test_writes_become_visible_without_refresh(owner, reader):
     users = reader["users"]
     for n in range(20):
         owner.do(f'users.put("mark", {{"n": {n}}})')
         eventually(lambda n=n: "mark" in users and users["mark"]["n"] == n)
 
 
-def test_who_owns_it(owner, reader, tmp_path):
+def test_owner_property_tracks_the_owning_process(owner, reader, tmp_path):
     assert reader.owner == owner.pid
     owner.kill()
     assert reader.owner is None
@@ -109,7 +109,7 @@ def test_an_older_copy_in_the_directory_is_reported(copy_while_open, later_write
         assert "lost" not in reader["users"]
 
 
-def test_nothing_can_be_written(owner, reader):
+def test_writes_raise_read_only_error(owner, reader):
     users = reader["users"]
     for write in (
         lambda: users.put("a", {}),
@@ -126,7 +126,7 @@ def test_nothing_can_be_written(owner, reader):
         assert tx.get("users", "u0003")["n"] == 3
 
 
-def test_collections_come_and_go(owner, reader):
+def test_created_and_dropped_collections_are_visible(owner, reader):
     owner.do('db.create_collection("jobs").put("a", {"n": 1})')
     reader.refresh()
     jobs = reader["jobs"]
@@ -145,7 +145,7 @@ def test_collections_come_and_go(owner, reader):
     assert reader["c49"]["a"].fields == {"f49": 49}
 
 
-def test_indexes_and_schemas_follow(owner, reader):
+def test_index_and_schema_changes_are_visible(owner, reader):
     users = reader["users"]
     owner.do('users.create_index("text", where={"n": {"$gt": 10}}); users.drop_index("n_1")')
     owner.do(
@@ -159,7 +159,7 @@ def test_indexes_and_schemas_follow(owner, reader):
     assert users.count({"k": 1}) == 2000
     assert users.schema.to_dict()["fields"].keys() == {"k"}
     eventually(lambda: [index.name for index in users.indexes] == ["text_1"])
-    # What a unique index would refuse on the way from one state to the next.
+    # A swap whose intermediate states would violate the unique index.
     owner.do('jobs = db["jobs"]; jobs.put("b", {"id": 2})')
     owner.do(
         'db.batch([velocity.BatchOperation("delete", "jobs", id=i) for i in "ab"] + '
@@ -170,7 +170,7 @@ def test_indexes_and_schemas_follow(owner, reader):
 
 
 @in_each_mode
-def test_compaction_does_not_matter(owner, reader):
+def test_reads_are_correct_after_compaction(owner, reader):
     users = reader["users"]
     for n in range(3):
         owner.do(
@@ -182,8 +182,8 @@ def test_compaction_does_not_matter(owner, reader):
 
 
 @in_each_mode
-def test_a_compaction_opens_nothing_anew(owner, reader, tmp_path):
-    """Opening the directory once more, beside the engine that is in use, goes through another path."""
+def test_compaction_does_not_force_a_resync(owner, reader, tmp_path):
+    """A resync would open the directory a second time, through a different path."""
     opened = set()
     engine.file_watch(lambda point, path, *_: opened.add(path) if point == "open" else None)
     owner.do('users.delete_many([f"u{n:04}" for n in range(1500)]); db.compact()')
@@ -207,7 +207,7 @@ def test_watch_and_columns(owner, reader):
     assert users.column("n").min() == -7
 
 
-def test_expired_documents_go(owner, reader):
+def test_expired_documents_disappear(owner, reader):
     users = reader["users"]
     owner.do('users.put("short", {"n": 1}, ttl=0.05); users.put("long", {"n": 1}, ttl=1000)')
     reader.refresh()
@@ -216,7 +216,7 @@ def test_expired_documents_go(owner, reader):
     assert users.count() == 2001
 
 
-def test_the_owner_is_killed_and_another_comes(owner, reader, tmp_path):
+def test_reader_continues_with_a_new_owner_after_a_kill(owner, reader, tmp_path):
     users = reader["users"]
     owner.do('users.put("last", {})')
     owner.kill()
@@ -232,7 +232,7 @@ def test_the_owner_is_killed_and_another_comes(owner, reader, tmp_path):
             assert len(users) == (0 if n != 1 else 1)
 
 
-def test_the_directory_is_renamed(owner, reader, tmp_path):
+def test_reader_continues_after_the_directory_is_renamed(owner, reader, tmp_path):
     users = reader["users"]
     (tmp_path / "data").rename(tmp_path / "moved")
     owner.do(
@@ -242,7 +242,7 @@ def test_the_directory_is_renamed(owner, reader, tmp_path):
     assert len(contents(users)) == 501
 
 
-def test_the_directory_is_removed(owner, reader, tmp_path):
+def test_refresh_raises_after_the_directory_is_deleted(owner, reader, tmp_path):
     shutil.rmtree(tmp_path / "data")
     with pytest.raises(velocity.StorageError, match="removed"):
         reader.refresh()
@@ -250,7 +250,7 @@ def test_the_directory_is_removed(owner, reader, tmp_path):
     assert reader["users"]["u0001"]["n"] == 1
 
 
-def test_no_file_is_touched(owner, tmp_path):
+def test_reader_modifies_no_file(owner, tmp_path):
     owner.do("db.flush()")
     owner.stop()
     before = state(tmp_path / "data")
@@ -262,7 +262,7 @@ def test_no_file_is_touched(owner, tmp_path):
     owner.stop(signal.SIGCONT)
 
 
-def test_without_permission_to_write(owner, tmp_path):
+def test_reader_needs_no_write_permission(owner, tmp_path):
     for place in (tmp_path / "data").parents:
         if place != place.parent and place.stat().st_uid == os.getuid():
             place.chmod(place.stat().st_mode | 0o055)
@@ -290,13 +290,13 @@ def test_synced_writes_are_seen_when_they_are_on_disk(tmp_path):
             assert len(reader["users"]) == 2001
 
 
-def test_one_engine_for_all_readers_of_a_process(owner, reader, tmp_path):
+def test_readers_in_one_process_share_an_engine(owner, reader, tmp_path):
     with velocity.open(tmp_path / "data", read_only=True) as another:
         assert another._backend.engine.root is reader._backend.engine.root
     assert len(reader["users"]) == 2000
 
 
-def test_refresh_elsewhere_does_nothing(tmp_path):
+def test_refresh_is_a_no_op_on_a_writable_database(tmp_path):
     with velocity.open() as db:
         db.refresh()
         db.refresh(timeout=0)
@@ -305,7 +305,7 @@ def test_refresh_elsewhere_does_nothing(tmp_path):
             db.refresh(timeout=-1)
 
 
-def test_a_forgotten_reader_ends(owner, tmp_path):
+def test_unreferenced_reader_is_closed(owner, tmp_path):
     reader = velocity.open(tmp_path / "data", read_only=True)
     engine = reader._backend.engine.root
     del reader

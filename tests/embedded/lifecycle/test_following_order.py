@@ -62,7 +62,7 @@ def flip(path, text):
 
 
 @pytest.mark.parametrize("window", [4 << 10, 64 << 10])
-def test_frames_that_end_where_a_read_ends(db, reader, window):
+def test_frames_that_end_at_a_read_boundary(db, reader, window):
     with paused(reader):
         for size in range(window - 120, window + 16, 8):
             db["users"].put(str(size), {"x": bytes(size)})
@@ -87,7 +87,7 @@ def is_dropped(collection):
 
 
 @pytest.mark.parametrize("change", CHANGES)
-def test_a_catalog_change_between_two_writes(db, reader, change):
+def test_catalog_change_is_ordered_between_two_writes(db, reader, change):
     make, is_made = CHANGES[change]
     db.create_collection("old").put("a", {"n": 1})
     reader.do(f"{IS_DROPPED}\ndb.refresh(); old = db['old']")
@@ -108,7 +108,7 @@ eventually(in_order, every=0)
     reader.ended()
 
 
-def test_documents_that_a_dropped_index_could_not_hold(db, reader):
+def test_documents_that_a_dropped_index_would_reject(db, reader):
     users = db["users"]
     users.create_index(["a", "b"], name="both")
     reader.do("db.refresh(); assert users.indexes")
@@ -121,7 +121,7 @@ def test_documents_that_a_dropped_index_could_not_hold(db, reader):
     reader.do("assert [index.entries for index in users.indexes] == [2]")
 
 
-def test_an_index_that_is_replaced_under_its_name(db, reader):
+def test_index_replaced_under_the_same_name(db, reader):
     users = db["users"]
     users.put_many(BACKLOG)
     users.create_index("n", where={"n": {"$lt": 10}}, name="some")
@@ -134,7 +134,7 @@ def test_an_index_that_is_replaced_under_its_name(db, reader):
 
 
 @pytest.mark.parametrize("use", ["rejected write", "filter", "schema"])
-def test_only_the_owner_numbers_field_names(use, tmp_path):
+def test_only_the_owner_assigns_name_numbers(use, tmp_path):
     schema = (
         velocity.Schema("users").add_field("theirs", velocity.FieldType.INT)
         if use == "schema"
@@ -158,7 +158,7 @@ def test_only_the_owner_numbers_field_names(use, tmp_path):
         assert users["a"].fields == {"ours": 1}
 
 
-def test_a_filter_with_field_names_that_come_later(db, reader):
+def test_partial_index_filter_with_field_names_defined_later(db, reader):
     db["users"].create_index("n", where={"address": {"$eq": {"city": "Oslo"}}})
     reader.do("db.refresh(); assert users.indexes[0].entries == 0")
     db["users"].put_many((city, {"n": 1, "address": {"city": city}}) for city in ("Oslo", "Bergen"))
@@ -166,7 +166,7 @@ def test_a_filter_with_field_names_that_come_later(db, reader):
     reader.do("assert users.find_one({'n': 1, 'address': {'city': 'Oslo'}}).id == 'Oslo'")
 
 
-def test_refresh_and_open_while_collections_come_and_go(tmp_path):
+def test_refresh_and_open_during_create_and_drop(tmp_path):
     with Owner(tmp_path / "data") as owner:
         owner.do(
             "users = db.create_collection('users'); users.put_many((str(n), {}) for n in range(20_000))"

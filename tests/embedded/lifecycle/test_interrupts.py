@@ -1,4 +1,4 @@
-"""Signal handlers that raise, close the database or begin another change in the middle of a call."""
+"""Signal handlers that raise, close the database or start another change during a call."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ def handle():
 
 
 def is_stored(point, path, to):
-    """Whether a call on files stores the manifest: whole, or an entry behind it."""
+    """Return whether a file system call rewrites the manifest or appends to it."""
     return point in ("rename", "sync") and (to or path).endswith("/MANIFEST")
 
 
 @pytest.fixture
 def interrupted(handle):
-    """Call something, during which KeyboardInterrupt is raised when a manifest is being stored."""
+    """Return a function that runs a call and interrupts it while it stores the manifest."""
 
     def interrupt(signum, frame):
         raise KeyboardInterrupt
@@ -65,7 +65,7 @@ def interrupted(handle):
     return call
 
 
-def refuses_duplicates(users):
+def rejects_duplicates(users):
     try:
         users.put("new", {"email": "e5"})
     except UniqueError:
@@ -75,33 +75,33 @@ def refuses_duplicates(users):
 
 
 @pytest.mark.needs("single_node", "unique_indexes")
-def test_an_index_is_made_whole(persistent, users, interrupted):
+def test_interrupted_create_index_completes(persistent, users, interrupted):
     interrupted(users.create_index, "email", unique=True)
-    assert [index.name for index in users.indexes] == ["email_1"] and refuses_duplicates(users)
+    assert [index.name for index in users.indexes] == ["email_1"] and rejects_duplicates(users)
     users = persistent.reopen()["users"]
-    assert [index.name for index in users.indexes] == ["email_1"] and refuses_duplicates(users)
+    assert [index.name for index in users.indexes] == ["email_1"] and rejects_duplicates(users)
 
 
 @pytest.mark.needs("single_node", "unique_indexes")
-def test_an_index_is_dropped_whole(persistent, users, interrupted):
+def test_interrupted_drop_index_completes(persistent, users, interrupted):
     users.create_index("email", unique=True)
     interrupted(users.drop_index, "email_1")
-    assert not users.indexes and not refuses_duplicates(users)
+    assert not users.indexes and not rejects_duplicates(users)
     assert users.create_index("email", unique=True) == "email_1"
 
 
 @pytest.mark.needs("single_node", "unique_indexes")
-def test_a_schema_comes_whole(persistent, users, interrupted):
+def test_interrupted_evolve_completes(persistent, users, interrupted):
     interrupted(users.evolve, NAMED)
     for _ in range(2):
-        assert users.schema == NAMED and refuses_duplicates(users)
+        assert users.schema == NAMED and rejects_duplicates(users)
         with pytest.raises(velocity.SchemaError):
             users.put("new", {})
         users = persistent.reopen()["users"]
 
 
 def test_a_handler_may_close_the_database(db, handle):
-    """Mostly while a pattern is matched, where Python runs in the middle of a query."""
+    """The signal usually arrives during a regex match, where a query runs Python code."""
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n % 3, "text": "a" * 50}) for n in range(3000))
     users.create_index("n")
@@ -116,7 +116,7 @@ def test_a_handler_may_close_the_database(db, handle):
 @pytest.mark.needs("unique_indexes")
 def test_a_handler_may_change_another_database(users, handle):
     other = velocity.open()
-    once, made = threading.Lock(), []  # the nodes of a cluster store at the same time
+    once, made = threading.Lock(), []  # cluster nodes store manifests concurrently
     handle(lambda signum, frame: made.append(other.create_collection("more", NAMED)))
 
     def watch(point, path, to, done, error):
@@ -133,7 +133,7 @@ def test_a_handler_may_change_another_database(users, handle):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_fork_during_a_change_has_databases_of_its_own(users):
+def test_child_forked_during_evolve_can_use_its_own_database(users):
     def work():
         with velocity.open() as own:
             own.create_collection("mine", NAMED).evolve(None)
@@ -154,7 +154,7 @@ def test_a_fork_during_a_change_has_databases_of_its_own(users):
 
 
 @pytest.mark.needs("same_process", "single_node")
-def test_a_second_interrupt_changes_nothing(persistent, users, handle):
+def test_evolve_completes_despite_repeated_interrupts(persistent, users, handle):
     sent = []
 
     def interrupt(signum, frame):
@@ -173,11 +173,11 @@ def test_a_second_interrupt_changes_nothing(persistent, users, handle):
     finally:
         engine.file_watch(None)
     assert len(sent) > 2
-    assert users.schema == NAMED and refuses_duplicates(users)
+    assert users.schema == NAMED and rejects_duplicates(users)
     assert persistent.reopen()["users"].schema == NAMED
 
 
-def test_a_refused_change_keeps_nothing_open(tmp_path):
+def test_rejected_index_does_not_keep_the_database_open(tmp_path):
     db = velocity.open(tmp_path / "d")
     users = db.create_collection("users")
     users.put_many([("a", {"n": 1}), ("b", {"n": 1})])

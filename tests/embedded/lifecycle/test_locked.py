@@ -1,4 +1,4 @@
-"""What a second process is told of a directory that another one has open, and how it can wait."""
+"""Errors for a data directory that is locked or invalid, and waiting for the lock."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.parametrize("method", ["spawn", "forkserver"])
-def test_multiprocessing_is_told_where_to_open(method, tmp_path):
+def test_error_in_spawned_child_explains_where_to_open(method, tmp_path):
     program = tmp_path / "program.py"
     program.write_text(SPAWNED, encoding="utf-8")
     done = subprocess.run(
@@ -49,11 +49,11 @@ def test_multiprocessing_is_told_where_to_open(method, tmp_path):
         check=False,
     )
     assert done.returncode != 0
-    assert 'inside a function, or under `if __name__ == "__main__":`' in done.stderr
+    assert 'inside a function or under `if __name__ == "__main__":`' in done.stderr
 
 
-def test_the_host_is_named(tmp_path):
-    """In each container the first process has the number 1."""
+def test_lock_error_names_the_host(tmp_path):
+    """A pid alone is ambiguous: the first process of every container has pid 1."""
     velocity.open(tmp_path / "d").close()
     with open(tmp_path / "d" / "LOCK", "r+b") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -65,12 +65,14 @@ def test_the_host_is_named(tmp_path):
 
 
 @pytest.mark.needs("same_process")
-def test_a_grandchild_is_told_of_the_owner(persistent):
+def test_error_in_grandchild_names_the_owner(persistent):
     db = persistent.open()
     db.create_collection("users")
 
     def grandchild():
-        with pytest.raises(DatabaseLockedError, match=f"process {owner},") as caught:
+        with pytest.raises(
+            DatabaseLockedError, match=f"opened by process {owner} before"
+        ) as caught:
             db.list_collections()
         assert caught.value.pid == owner
 
@@ -81,7 +83,7 @@ def test_a_grandchild_is_told_of_the_owner(persistent):
     assert run_in_fork(child) == ""
 
 
-def test_lock_timeout_waits_for_the_owner_to_go(persistent):
+def test_lock_timeout_waits_for_the_owner_to_exit(persistent):
     holder = spawn("hold", str(persistent.path), "persistent")
     holder.read_ack()
     begun = time.monotonic()
@@ -93,22 +95,24 @@ def test_lock_timeout_waits_for_the_owner_to_go(persistent):
 
 
 @pytest.mark.parametrize("value", [-1, "5", None, True, float("nan")], ids=str)
-def test_impossible_timeouts(tmp_path, value):
+def test_invalid_lock_timeout_is_rejected(tmp_path, value):
     with pytest.raises(ConfigError, match="lock_timeout"):
         velocity.open(tmp_path / "d", lock_timeout=value)
 
 
-def test_pickling_says_what_to_send(db):
+def test_pickling_error_explains_what_to_send(db):
     users = db.create_collection("users")
     for made in (pickle.dumps, copy.deepcopy):
-        with pytest.raises(TypeError, match="[Ss]end (its path|the address)"):
+        with pytest.raises(TypeError, match="Send its (data directory|path or address)"):
             made(db)
-        with pytest.raises(TypeError, match=r"'users'.*(path|address) and the name"):
+        with pytest.raises(
+            TypeError, match=r"'users'.*(directory|address) and the collection('s)? name"
+        ):
             made(users)
     assert copy.copy(db)["users"].name == "users"
 
 
-def test_results_of_queries_can_be_sent(db):
+def test_query_results_can_be_pickled(db):
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(5))
     found = pickle.loads(pickle.dumps(users.find({"n": {"$gt": 0}}, sort="n", limit=2)))
@@ -116,33 +120,33 @@ def test_results_of_queries_can_be_sent(db):
     assert (found.total, found.has_more) == (4, True)
 
 
-def test_a_file_is_no_directory(tmp_path):
+def test_regular_file_is_rejected_as_data_dir(tmp_path):
     (tmp_path / "data").write_text("")
-    with pytest.raises(StorageError, match="data: is a file"):
+    with pytest.raises(StorageError, match="data: not a directory"):
         velocity.open(tmp_path / "data")
 
 
-def test_a_link_to_a_volume_that_is_not_mounted(tmp_path):
+def test_dangling_symlink_error_suggests_mounting(tmp_path):
     (tmp_path / "data").symlink_to(tmp_path / "volume" / "data")
     for path in (tmp_path / "data", tmp_path / "data" / "one"):
-        with pytest.raises(StorageError, match="data: is a link to .*volume/data.*mounted"):
+        with pytest.raises(StorageError, match="data is a symbolic link to .*volume/data.*mounted"):
             velocity.open(path)
     assert not (tmp_path / "volume").exists()
 
 
-def test_memory_as_others_call_it(tmp_path, monkeypatch):
+def test_sqlite_style_memory_path(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with velocity.open(":memory:") as db:
         db.create_collection("users")
         assert db.config.data_dir is None
     assert list(tmp_path.iterdir()) == []
-    with velocity.open(":memory:", storage_mode="persistent") as db:  # a path after all
+    with velocity.open(":memory:", storage_mode="persistent") as db:  # treated as a path
         db.create_collection("kept")
-    with velocity.open(":memory:") as db:  # what is there opens
+    with velocity.open(":memory:") as db:  # an existing directory takes precedence
         assert db.list_collections() == ["kept"]
 
 
-def test_the_home_directory(tmp_path, monkeypatch):
+def test_tilde_expands_to_the_home_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     velocity.open("~/data").close()
@@ -150,23 +154,23 @@ def test_the_home_directory(tmp_path, monkeypatch):
     assert velocity.verify("~/data").ok
     (tmp_path / "~").mkdir()
     velocity.open("~/data").close()
-    assert (tmp_path / "~" / "data" / "MANIFEST").exists()  # what is there opens
+    assert (tmp_path / "~" / "data" / "MANIFEST").exists()  # an existing directory takes precedence
 
 
 def test_a_path_that_is_too_long_leaves_no_directory(tmp_path):
     path = tmp_path.joinpath(*["x" * 200] * 5)
-    with pytest.raises(ConfigError, match="data_dir is too long"):
+    with pytest.raises(ConfigError, match="data_dir must be at most 900 bytes"):
         velocity.open(path)
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_signal_handler_may_open(tmp_path):
-    """Whatever the main thread is at, also opening and closing."""
+    """The main thread may be doing anything, including opening or closing a database."""
 
     inside = []
 
     def handle(*_):
-        if not inside:  # what this handler is opening itself it cannot open in between
+        if not inside:  # a nested handler cannot open the directory that this one is opening
             inside.append(True)
             with velocity.open(tmp_path / "other") as db:
                 db.create_collection("users", if_not_exists=True).put("a", {})

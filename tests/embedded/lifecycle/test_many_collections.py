@@ -1,4 +1,4 @@
-"""Thousands of collections: creating one costs the same, however many there are."""
+"""The cost of creating a collection does not depend on the number of collections."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ COUNT = 3000
 
 @pytest.fixture
 def calls():
-    """Names of the calls on files."""
+    """Record the names of the file system calls."""
     seen = []
     engine.file_watch(lambda point, path, to, done, error: seen.append(point) if done else None)
     yield seen
     engine.file_watch(None)
 
 
-def test_a_new_collection_writes_itself_and_not_the_others(durable, calls, tmp_path):
+def test_create_collection_appends_to_the_manifest(durable, calls, tmp_path):
     db = durable.open(flush_interval=3600.0)
     for n in range(COUNT):
         db.create_collection(f"c{n}")
     assert (
         calls.count("rename") < 12
-    )  # the manifest is written whole when what was appended outgrows it
+    )  # the manifest is only rewritten when the appended entries outgrow it
     for n in range(0, COUNT, 2):
         db.drop_collection(f"c{n}")
     db["c1"].create_index("n")
@@ -50,8 +50,8 @@ def test_a_new_collection_writes_itself_and_not_the_others(durable, calls, tmp_p
         assert killed.create_collection("more").put("b", {}) == 1
 
 
-def test_a_torn_entry_is_cut_off(durable, tmp_path):
-    """The collection whose creation a power cut met is not there, and all others are."""
+def test_torn_manifest_entry_is_truncated(durable, tmp_path):
+    """A collection being created at a power failure is absent, and all others survive."""
     db = durable.open()
     db.create_collection("a")
     before = (durable.path / "MANIFEST").stat().st_size
@@ -59,7 +59,7 @@ def test_a_torn_entry_is_cut_off(durable, tmp_path):
     killed = image(durable.path, tmp_path / "killed")
     data = (killed / "MANIFEST").read_bytes()
     assert len(data) > before
-    torn = data[:32] + bytes(32) + data[64 : before + 20]  # nothing said yet that more was on disk
+    torn = data[:32] + bytes(32) + data[64 : before + 20]  # the watermarks cover no entry yet
     (killed / "MANIFEST").write_bytes(torn)
     assert velocity.verify(killed).ok
     with velocity.open(killed, storage_mode=durable.mode) as db:
@@ -70,8 +70,8 @@ def test_a_torn_entry_is_cut_off(durable, tmp_path):
         assert "x" in db["b"]
 
 
-def test_format_1_is_taken_over(durable, tmp_path):
-    """What is stored by an older version gets a manifest of format 2 at once, and it is refused there from then on."""
+def test_format_1_manifest_is_upgraded(durable, tmp_path):
+    """Opening for writing upgrades the manifest to format 2, which older versions reject."""
     shutil.rmtree(tmp_path / "old", ignore_errors=True)
     shutil.unpack_archive(Path(__file__).parents[2] / "golden" / "format1.tar.gz", tmp_path / "old")
     for manifest in (tmp_path / "old").rglob("MANIFEST"):
@@ -86,7 +86,7 @@ def test_format_1_is_taken_over(durable, tmp_path):
         assert all(a["first"] < b["first"] for a, b in zip(listed, listed[1:], strict=False))
 
 
-def test_thousands_are_found_by_name_through_drops_and_new_ones_of_the_name():
+def test_lookup_by_name_across_many_drops_and_creates():
     rng = random.Random(5)
     with velocity.open() as db:
         expected = {}

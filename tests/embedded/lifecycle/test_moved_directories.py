@@ -23,7 +23,7 @@ FILL = [(str(n), {"n": n}) for n in range(1000)]
 
 
 def fill(path, mode="memory-first", **settings):
-    """A database of 1,000 documents, open."""
+    """Return an open database with 1,000 documents."""
     db = velocity.open(path, storage_mode=mode, **settings)
     db.create_collection("new").put_many(FILL)
     return db
@@ -36,14 +36,14 @@ def check(path):
         assert len(db["new"]) == 1000
 
 
-def gone(call):
+def assert_raises_removed(call):
     with pytest.raises(StorageError) as caught:
         call()
     assert caught.value.errno == errno.ENOENT or "removed" in str(caught.value)
 
 
 @pytest.mark.parametrize("closes", ["old first", "new first"])
-def test_a_removed_directory_made_anew(durable, closes):
+def test_old_handle_does_not_harm_a_recreated_directory(durable, closes):
     old = durable.open()
     old.create_collection("old").put("a", {"n": 1})
     shutil.rmtree(durable.path)
@@ -72,7 +72,7 @@ def test_a_new_directory_renamed_into_place(durable):
         assert len(db["old"]) == 1001
 
 
-def test_a_link_that_leads_elsewhere(durable, tmp_path):
+def test_retargeted_symlink_keeps_the_databases_separate(durable, tmp_path):
     link = tmp_path / "current"
     (tmp_path / "one").mkdir()
     link.symlink_to("one")
@@ -103,7 +103,7 @@ OLD = """
 
 
 @pytest.mark.parametrize("end", ["close", "exit"])
-def test_the_old_owner_is_another_process(durable, end):
+def test_old_owner_process_does_not_harm_a_recreated_directory(durable, end):
     arguments = [sys.executable, "-c", textwrap.dedent(OLD), str(durable.path), durable.mode, end]
     old = Program(
         arguments,
@@ -117,11 +117,11 @@ def test_the_old_owner_is_another_process(durable, end):
     fill(durable.path, durable.mode).close()
     _, errors = old.communicate("\n")
     assert ("StorageError" in errors) == (end == "close")
-    assert end == "close" or not errors  # what was in a temporary folder is nobody's loss
+    assert end == "close" or not errors  # deleting a temporary directory is not an error
     check(durable.path)
 
 
-def test_what_is_gone_is_an_error(durable):
+def test_deleted_directory_fails_writes_and_health_check(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.put("a", {"n": 1})
@@ -131,57 +131,57 @@ def test_what_is_gone_is_an_error(durable):
     health = db.health()
     assert not health.ok
     assert "removed" in health.checks["log"]
-    gone(db.flush)
-    gone(db.compact)
-    gone(lambda: db.create_collection("more"))
+    assert_raises_removed(db.flush)
+    assert_raises_removed(db.compact)
+    assert_raises_removed(lambda: db.create_collection("more"))
     assert users.get("a") == {"n": 1}
-    gone(db.close)
+    assert_raises_removed(db.close)
     assert not durable.path.exists()
 
 
-def test_a_synced_write_into_nothing_is_refused(durable):
+def test_synced_write_to_a_deleted_directory_raises(durable):
     db = durable.open(sync_writes=True)
     users = db.create_collection("users")
     users.put("a", {"n": 1})
     shutil.rmtree(durable.path)
-    gone(lambda: users.put("a", {"n": 2}))
+    assert_raises_removed(lambda: users.put("a", {"n": 2}))
     assert users.get("a") == {"n": 1}
-    gone(db.close)
+    assert_raises_removed(db.close)
 
 
-def test_an_emptied_directory_gets_no_half_database(durable, caplog):
+def test_emptied_directory_gets_no_partial_database(durable, caplog):
     db = durable.open()
     users = db.create_collection("users")
     users.put("a", {"n": 1})
     for path in durable.path.iterdir():
         path.unlink()
     with caplog.at_level(logging.ERROR, "velocity"):
-        gone(db.flush)
+        assert_raises_removed(db.flush)
         with pytest.raises(StorageError):
             users.put_many(FILL)
             db.flush()
-        gone(db.close)
+        assert_raises_removed(db.close)
     assert not [path.name for path in durable.path.iterdir() if path.suffix == ".seg"]
     fill(durable.path, durable.mode).close()
     check(durable.path)
 
 
-def test_a_removed_segment_is_said(tmp_path):
+def test_deleted_segment_is_reported(tmp_path):
     db = fill(tmp_path / "data")
     db.flush()
     for path in (tmp_path / "data").glob("*.seg"):
         path.unlink()
-    gone(db.flush)
+    assert_raises_removed(db.flush)
     assert "removed" in db.health().checks["log"]
-    gone(db.close)
+    assert_raises_removed(db.close)
 
 
-def test_a_removed_lock_lets_nobody_in(durable):
+def test_deleted_lock_file_does_not_admit_a_second_owner(durable):
     db = durable.open()
     db.create_collection("users").put("a", {"n": 1})
     (durable.path / "LOCK").unlink()
     code = f"import velocity; velocity.open({str(durable.path)!r})"
-    for _ in range(2):  # the first finds no LOCK, the second the one that the first has made
+    for _ in range(2):  # the first attempt creates a new LOCK, and the second finds it
         done = subprocess.run(
             [sys.executable, "-c", code], capture_output=True, text=True, timeout=DEADLINE
         )

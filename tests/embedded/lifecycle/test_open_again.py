@@ -1,4 +1,4 @@
-"""The same directory opened again in one process: another handle of the same database."""
+"""Opening a directory twice in one process returns another handle to the same database."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ DATABASE_READS = {
 }
 
 
-def test_a_cell_run_twice_gets_the_same_database(durable):
+def test_second_open_returns_the_same_database(durable):
     db = durable.open()
     db.create_collection("users").put("a", {"n": 1})
     db = durable.open()
@@ -43,7 +43,7 @@ def test_a_cell_run_twice_gets_the_same_database(durable):
     assert sorted(db["users"]) == ["a", "b"]
 
 
-def test_it_closes_when_every_handle_is_closed(durable):
+def test_database_closes_with_its_last_handle(durable):
     one, two = durable.open(), durable.open()
     users = one.create_collection("users")
     one.close()
@@ -58,7 +58,7 @@ def test_it_closes_when_every_handle_is_closed(durable):
 
 
 @pytest.mark.parametrize("name", DOCUMENT_CALLS)
-def test_collections_of_a_closed_handle(name, db, store):
+def test_collection_of_a_closed_handle_raises(name, db, store):
     if not store.durable:
         return
     users = db.create_collection("users")
@@ -70,7 +70,7 @@ def test_collections_of_a_closed_handle(name, db, store):
 
 
 @pytest.mark.parametrize("name", DATABASE_CALLS)
-def test_a_closed_handle(name, persistent):
+def test_closed_handle_raises(name, persistent):
     db = persistent.open()
     db.create_collection("users").insert("a", {"n": 1})
     with persistent.open():
@@ -80,7 +80,7 @@ def test_a_closed_handle(name, persistent):
 
 
 @pytest.mark.parametrize("name", DOCUMENT_CALLS)
-def test_a_handle_that_only_reads(name, persistent):
+def test_read_only_collection_allows_only_reads(name, persistent):
     persistent.open().create_collection("users").insert("a", {"n": 1})
     users = persistent.open(read_only=True)["users"]
     if name in READS:
@@ -92,7 +92,7 @@ def test_a_handle_that_only_reads(name, persistent):
 
 
 @pytest.mark.parametrize("name", DATABASE_CALLS)
-def test_a_database_that_is_only_read(name, persistent):
+def test_read_only_database_allows_only_reads(name, persistent):
     persistent.open().create_collection("users").insert("a", {"n": 1})
     db = persistent.open(read_only=True)
     if name in DATABASE_READS:
@@ -103,7 +103,7 @@ def test_a_database_that_is_only_read(name, persistent):
     assert db.list_collections() == ["users"]
 
 
-def test_what_a_reader_may_not_do_either(persistent):
+def test_read_only_handle_rejects_query_writes_and_schema_changes(persistent):
     users = persistent.open().create_collection("users")
     users.put("a", {"n": 1})
     db = persistent.open(read_only=True)
@@ -147,7 +147,7 @@ def test_a_reader_outlives_the_owner_in_its_process(ending, tmp_path):
             assert reader.owner == owner.pid
 
 
-def test_a_reader_needs_no_refresh_beside_the_owner_in_its_process(tmp_path):
+def test_reader_in_the_owners_process_needs_no_refresh(tmp_path):
     db = velocity.open(tmp_path)
     with velocity.open(tmp_path, read_only=True) as reader:
         for n in range(20):
@@ -175,10 +175,11 @@ def test_a_reader_needs_no_refresh_beside_the_owner_in_its_process(tmp_path):
     db.close()
 
 
-def test_other_settings_are_named(durable):
+def test_conflicting_settings_are_named_in_the_error(durable):
     durable.open()
     with pytest.raises(
-        ConfigError, match="sync_writes=False, not True.*flush_interval=0.05, not 1"
+        ConfigError,
+        match=r"sync_writes=False \(requested True\).*flush_interval=0.05 \(requested 1",
     ) as caught:
         durable.open(sync_writes=True, flush_interval=1)
     assert isinstance(caught.value, DatabaseLockedError)  # what programs of 0.1.0 catch
@@ -187,7 +188,7 @@ def test_other_settings_are_named(durable):
 
 
 @pytest.mark.needs("same_process")
-def test_a_directory_is_known_by_itself_not_by_its_path(persistent, monkeypatch):
+def test_different_paths_to_one_directory_share_the_database(persistent, monkeypatch):
     persistent.open().create_collection("users")
     link = persistent.path.parent / "current"
     link.symlink_to(persistent.path.name)
@@ -198,7 +199,7 @@ def test_a_directory_is_known_by_itself_not_by_its_path(persistent, monkeypatch)
     link.unlink()
 
 
-def test_a_forgotten_handle_is_a_closed_one(persistent):
+def test_garbage_collected_handles_release_the_lock(persistent):
     one, two = persistent.open(), persistent.open()
     persistent._open.clear()
     document = two.create_collection("users")
@@ -210,7 +211,7 @@ def test_a_forgotten_handle_is_a_closed_one(persistent):
     assert document.id == "a"
 
 
-def test_threads_that_open_at_once(tmp_path):
+def test_concurrent_opens_from_threads(tmp_path):
     def run(count, rounds):
         start, errors = threading.Barrier(count), []
 
@@ -235,7 +236,7 @@ def test_threads_that_open_at_once(tmp_path):
     assert sum(len(velocity.open(tmp_path / f"d{n}")["users"]) for n in range(3)) == 180
 
 
-def test_asyncio(tmp_path):
+def test_asyncio_handles_share_the_database(tmp_path):
     async def main():
         one, two = await asyncio.gather(*(velocity.aio.open(tmp_path / "d") for _ in range(2)))
         await one.create_collection("users")
@@ -249,7 +250,7 @@ def test_asyncio(tmp_path):
     run_async(main())
 
 
-def test_a_fork_gets_nothing_of_what_is_open(persistent):
+def test_forked_child_does_not_inherit_open_databases(persistent):
     db = persistent.open()
     assert run_in_fork(
         lambda: velocity.open(persistent.path, storage_mode="persistent", cache_size=1)
@@ -286,8 +287,8 @@ def test_a_watch_ends_with_its_handle(persistent):
     assert two.list_collections() == ["users"]
 
 
-def test_a_signal_handler_in_the_middle_of_opening(tmp_path):
-    """It cannot wait for what it has interrupted, and the opening that it came into is as good as before."""
+def test_signal_handler_cannot_open_a_directory_being_opened(tmp_path):
+    """The handler cannot wait for the open that it interrupted, and that open still succeeds."""
 
     class Interrupts(logging.Handler):
         def emit(self, record):
@@ -304,7 +305,7 @@ def test_a_signal_handler_in_the_middle_of_opening(tmp_path):
     try:
         with velocity.open(
             tmp_path, max_memory=2**60
-        ) as db:  # more than there is: a warning is logged
+        ) as db:  # exceeds physical memory, so a warning is logged
             db.create_collection("users").put("a", {})
     finally:
         logger.removeHandler(interrupts)

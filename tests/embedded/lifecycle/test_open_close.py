@@ -1,4 +1,4 @@
-"""Opening and closing: modes, the handle after close, directories that move between modes."""
+"""Opening and closing: storage modes, closed handles, and switching a directory between modes."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_iterators_of_a_closed_database(db):
     db.close()
     with pytest.raises(DatabaseClosedError):
         list(scan)
-    # Ids already listed may still come; nothing of the closed database may be read for them.
+    # Ids that were already fetched may still be yielded, without reading the closed database.
     try:
         rest = list(ids)
     except DatabaseClosedError:
@@ -97,7 +97,7 @@ def test_iterators_of_a_closed_database(db):
 
 
 @pytest.mark.needs("same_process")
-def test_a_database_that_is_dropped_without_close_gives_its_lock_back(durable):
+def test_garbage_collected_database_releases_its_lock(durable):
     db = durable.open()
     db.create_collection("users").insert("a", {"n": 1})
     durable._open.clear()
@@ -148,7 +148,7 @@ def test_sync_writes_in_each_durable_mode(durable):
 
 
 @pytest.mark.needs("same_process")
-@pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="only Linux counts threads there")
+@pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="counts threads in /proc")
 def test_an_idle_database_has_one_thread(durable):
     before = len(os.listdir("/proc/self/task"))
     db = durable.open()
@@ -157,8 +157,8 @@ def test_an_idle_database_has_one_thread(durable):
     assert len(os.listdir("/proc/self/task")) == before + 1
 
 
-@pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="only Linux counts threads there")
-def test_an_opening_that_is_refused_leaves_no_thread(tmp_path):
+@pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="counts threads in /proc")
+def test_failed_open_leaves_no_thread(tmp_path):
     with velocity.open(tmp_path) as db:
         db.create_collection("a").put_many((f"u{n}", {"data": bytes(1000)}) for n in range(3000))
     before = len(os.listdir("/proc/self/task"))

@@ -1,4 +1,4 @@
-"""A log has hundreds of files; a process may have few open."""
+"""A log with hundreds of segments works under a low limit on open files."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ print("served", end="")
 
 @pytest.mark.parametrize("mode", ["persistent", "hybrid", "memory-first"])
 @pytest.mark.parametrize("files", [60, 256])
-def test_few_files_are_enough_for_many_segments(tmp_path, mode, files):
+def test_many_segments_work_with_few_descriptors(tmp_path, mode, files):
     command = f'ulimit -n {files}; exec "$0" -c "$@"'
     arguments = [sys.executable, SERVE, str(tmp_path / "data"), mode, str(COUNT)]
     done = subprocess.run(
@@ -72,7 +72,7 @@ def fill(db):
     return contents(users)
 
 
-def test_who_only_reads_goes_on_when_the_owner_removes_files(persistent, small_segments):
+def test_reader_continues_when_the_owner_removes_segments(persistent, small_segments):
     fill(persistent.open())
     persistent.close()
     with velocity.open(
@@ -88,7 +88,7 @@ def test_who_only_reads_goes_on_when_the_owner_removes_files(persistent, small_s
         assert contents(reader["users"]) == expected
 
 
-def test_a_file_that_is_gone_is_named(persistent, small_segments):
+def test_error_names_the_deleted_segment(persistent, small_segments):
     fill(persistent.open())
     persistent.close()
 
@@ -100,7 +100,7 @@ def test_a_file_that_is_gone_is_named(persistent, small_segments):
             kept = {path: path.read_bytes() for path in persistent.path.glob("*.seg")}
             for path in kept:
                 path.unlink()
-            with pytest.raises(StorageError, match="open the database again") as caught:
+            with pytest.raises(StorageError, match="was removed .* Reopen the database") as caught:
                 contents(db["users"])
             assert any(str(path) in str(caught.value) for path in kept)
             for path, data in kept.items():

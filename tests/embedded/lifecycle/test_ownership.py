@@ -30,12 +30,12 @@ def test_second_opener_in_another_process_names_the_holder(durable):
     assert done.stdout.count(str(os.getpid())) >= 2
 
 
-def test_the_lock_ends_with_close(durable):
+def test_close_releases_the_lock(durable):
     durable.open().close()
     velocity.open(durable.path, storage_mode="hybrid").close()
 
 
-def test_the_lock_ends_with_its_process(durable):
+def test_process_exit_releases_the_lock(durable):
     child = spawn("hold", str(durable.path), durable.mode)
     assert child.read_ack() == 1
     with pytest.raises(DatabaseLockedError) as caught:
@@ -46,7 +46,7 @@ def test_the_lock_ends_with_its_process(durable):
 
 
 @pytest.mark.needs("same_process")
-def test_a_fork_is_not_an_owner(durable):
+def test_forked_child_cannot_use_the_database(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.insert("a", {"n": 1})
@@ -71,7 +71,7 @@ def test_a_fork_is_not_an_owner(durable):
     assert durable.reopen()["users"]["a"].fields == {"n": 3}
 
 
-def test_a_fork_of_a_memory_database_is_refused_too():
+def test_forked_child_cannot_use_an_in_memory_database():
     with velocity.open() as db:
         users = db.create_collection("users")
         users.insert("a", {"n": 1})
@@ -107,7 +107,7 @@ def test_data_dir_without_permission(tmp_path, durable_mode):
             assert "locked" in str(error)
             raise
 
-    open_the_way_to(tmp_path)
+    make_reachable(tmp_path)
     assert run_in_fork(attempt) == "StorageError"
 
 
@@ -115,7 +115,7 @@ def test_verify_without_permission(persistent):
     persistent.open().create_collection("users")
     persistent.close()
     (persistent.path / "MANIFEST").chmod(0)
-    open_the_way_to(persistent.path)
+    make_reachable(persistent.path)
 
     def attempt():
         become_nobody()
@@ -131,19 +131,19 @@ def test_verify_without_permission(persistent):
 
 
 def become_nobody():
-    """In a fork: root may read and write everything."""
+    """Drop root privileges, which bypass permission checks. Call this only in a fork."""
     if os.getuid() == 0:
         os.setgid(65534)
         os.setuid(65534)
 
 
-def open_the_way_to(path):
+def make_reachable(path):
     for place in (path, *path.parents):
         if place != place.parent and place.stat().st_uid == os.getuid():
             place.chmod(place.stat().st_mode | 0o055)
 
 
-def test_a_foreign_directory_is_refused_and_left_alone(tmp_path, durable_mode):
+def test_unrelated_directory_is_rejected_and_left_unchanged(tmp_path, durable_mode):
     (tmp_path / "d").mkdir()
     (tmp_path / "d" / "thesis.txt").write_text("precious")
     with pytest.raises((StorageError, ConfigError, CorruptionError), match=str(tmp_path / "d")):
@@ -151,9 +151,9 @@ def test_a_foreign_directory_is_refused_and_left_alone(tmp_path, durable_mode):
     assert [path.name for path in (tmp_path / "d").iterdir()] == ["thesis.txt"]
 
 
-def test_a_directory_that_cannot_be_listed_says_why(tmp_path, durable_mode):
+def test_unlistable_directory_reports_permission_denied(tmp_path, durable_mode):
     (tmp_path / "d").mkdir(mode=0o300)
-    open_the_way_to(tmp_path)
+    make_reachable(tmp_path)
 
     def attempt():
         become_nobody()
@@ -161,7 +161,7 @@ def test_a_directory_that_cannot_be_listed_says_why(tmp_path, durable_mode):
             velocity.open(tmp_path / "d", storage_mode=durable_mode)
         except StorageError as error:
             assert error.errno == errno.EACCES
-            assert "open the directory: Permission denied; check the owner" in str(error)
+            assert "open the directory: Permission denied. Check the file's owner" in str(error)
             raise
 
     assert run_in_fork(attempt) == "StorageError"
@@ -173,7 +173,7 @@ def test_an_empty_directory_becomes_a_database(tmp_path, durable_mode):
         assert db.list_collections() == []
 
 
-def test_segments_without_a_manifest_are_never_taken_for_a_new_database(persistent):
+def test_segments_without_a_manifest_are_not_treated_as_a_new_database(persistent):
     persistent.open().create_collection("users").insert("a", {})
     persistent.close()
     (persistent.path / "MANIFEST").unlink()
@@ -183,7 +183,7 @@ def test_segments_without_a_manifest_are_never_taken_for_a_new_database(persiste
 
 
 @pytest.mark.parametrize("place", [0, 9, 17, 30, -1])
-def test_a_damaged_manifest(place, durable):
+def test_corrupt_manifest_is_rejected(place, durable):
     durable.open().create_collection("users").insert("a", {"n": 1})
     durable.close()
     manifest = durable.path / "MANIFEST"
@@ -200,7 +200,7 @@ def test_a_damaged_manifest(place, durable):
 
 
 @pytest.mark.parametrize("size", [0, 7, 23, 40])
-def test_a_manifest_cut_short(size, persistent):
+def test_truncated_manifest_is_rejected(size, persistent):
     persistent.open().create_collection("users")
     persistent.close()
     os.truncate(persistent.path / "MANIFEST", size)
@@ -209,7 +209,7 @@ def test_a_manifest_cut_short(size, persistent):
     persistent.verified = False
 
 
-def test_a_database_of_a_newer_version_says_so(persistent):
+def test_newer_format_is_rejected_with_its_version(persistent):
     persistent.open()
     persistent.close()
     manifest = persistent.path / "MANIFEST"
@@ -221,12 +221,12 @@ def test_a_database_of_a_newer_version_says_so(persistent):
     persistent.verified = False
 
 
-def test_verify_of_what_is_not_a_database(tmp_path):
+def test_verify_of_a_missing_directory_raises(tmp_path):
     with pytest.raises((StorageError, CorruptionError, ConfigError), match="nowhere"):
         velocity.verify(str(tmp_path / "nowhere"))
 
 
-def test_import_says_nothing_and_warns_of_nothing():
+def test_import_prints_no_output_or_warnings():
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", "import velocity, velocity.aio"],
         capture_output=True,
@@ -236,14 +236,14 @@ def test_import_says_nothing_and_warns_of_nothing():
     assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
 
 
-def test_no_warning_is_left_by_open_and_close(store):
+def test_open_and_close_emit_no_warnings(store):
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         store.open().create_collection("users").insert("a", {})
         store.close()
 
 
-def test_verify_of_a_database_that_is_written_to(durable):
+def test_verify_passes_during_writes(durable):
     users = durable.open().create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(100))
     durable.flush()
@@ -265,7 +265,7 @@ def test_verify_of_a_database_that_is_written_to(durable):
         join(writer)
 
 
-def test_verify_of_a_damaged_database_that_is_open(durable):
+def test_verify_detects_corruption_in_an_open_database(durable):
     users = durable.open().create_collection("users")
     users.put("a", {"text": "x" * 5000})
     durable.flush()
@@ -283,7 +283,7 @@ def write_at(path, at, data):
         file.write(data)
 
 
-def test_verify_without_a_manifest_says_so(persistent):
+def test_verify_reports_a_missing_manifest(persistent):
     persistent.open().create_collection("users").put("a", {})
     persistent.close()
     manifest = persistent.path / "MANIFEST"
@@ -293,15 +293,15 @@ def test_verify_without_a_manifest_says_so(persistent):
     kept.rename(manifest)
 
 
-def test_what_file_systems_and_tools_leave_in_a_directory_is_no_obstacle(tmp_path, durable_mode):
+def test_lost_and_found_and_dotfiles_are_ignored(tmp_path, durable_mode):
     (tmp_path / "d" / "lost+found").mkdir(parents=True)
     (tmp_path / "d" / ".gitkeep").touch()
     velocity.open(tmp_path / "d", storage_mode=durable_mode).close()
     assert {"lost+found", ".gitkeep"} < {path.name for path in (tmp_path / "d").iterdir()}
 
 
-def test_who_closes_second_waits_for_the_first(durable):
-    """Then the directory is free."""
+def test_concurrent_close_waits_for_the_first(durable):
+    """When the second close() returns, the directory is unlocked."""
     outcomes = []
 
     def close_and_open(db):
@@ -330,8 +330,8 @@ def test_who_closes_second_waits_for_the_first(durable):
     assert not outcomes
 
 
-def test_a_subinterpreter_is_refused():
-    """The core has one interpreter's objects: queries with a pattern waited for ever."""
+def test_import_in_a_subinterpreter_is_rejected():
+    """The core holds objects of one interpreter. In another, regex queries would hang."""
     program = """if 1:
         try:
             import _interpreters as interpreters
@@ -343,4 +343,4 @@ def test_a_subinterpreter_is_refused():
     done = subprocess.run(
         [sys.executable, "-c", program], capture_output=True, text=True, timeout=DEADLINE
     )
-    assert "interpreter" in done.stdout, done  # newer versions of Python refuse by themselves
+    assert "interpreter" in done.stdout, done  # newer Python versions reject the import themselves

@@ -11,13 +11,13 @@ from velocity import ConfigError
 
 
 @pytest.mark.parametrize("path", [None, 5, "", "a\0b", []], ids=repr)
-def test_paths(path):
+def test_invalid_path_is_rejected(path):
     for call in (velocity.verify, velocity.Config.from_file):
-        with pytest.raises(ConfigError, match="^path: .*not possible"):
+        with pytest.raises(ConfigError, match="^path must be .*, got "):
             call(path)
 
 
-def test_verify_of_a_directory_that_is_absent(tmp_path):
+def test_verify_of_a_missing_directory_raises(tmp_path):
     with pytest.raises(velocity.StorageError, match="cannot open the directory: No such file"):
         velocity.verify(tmp_path / "absent")
 

@@ -1,4 +1,7 @@
-"""What docs/guides/multiple-processes.md says of web servers, reloaders, task queues, notebooks and the like, with the real programs."""
+"""The setups in docs/guides/multiple-processes.md, tested with the real programs.
+
+They include web servers, reloaders, task queues and notebooks.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +103,7 @@ def free_port():
 
 @contextmanager
 def serving(tmp_path, *command):
-    """A server in a process group of its own; gives a function that asks it."""
+    """Run a server in its own process group. Yield a function that sends it a request."""
     port = free_port()
     paths = os.pathsep.join([*sys.path, str(tmp_path)])
     log = tmp_path / "server.log"
@@ -118,7 +121,7 @@ def serving(tmp_path, *command):
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
                 return json.load(answer)
-        except (OSError, http.client.HTTPException):  # a reloader may end it within an answer
+        except (OSError, http.client.HTTPException):  # a reloader may stop it mid-response
             assert server.poll() is None, log.read_text()
             return None
 
@@ -152,7 +155,7 @@ with_and_without_preload = pytest.mark.parametrize(
 
 
 @with_and_without_preload
-def test_gunicorn_whose_workers_share(tmp_path, preload):
+def test_gunicorn_with_shared_workers(tmp_path, preload):
     pytest.importorskip("gunicorn")
     fill(tmp_path)
     write_application(tmp_path, SHARED)
@@ -168,7 +171,7 @@ def test_gunicorn_whose_workers_share(tmp_path, preload):
 
 
 @with_and_without_preload
-def test_gunicorn_whose_workers_read(owner, tmp_path, preload):
+def test_gunicorn_with_read_only_workers(owner, tmp_path, preload):
     pytest.importorskip("gunicorn")
     write_application(tmp_path, WSGI)
     with serving(
@@ -193,7 +196,7 @@ def test_uvicorn_with_workers(tmp_path, settings):
             eventually(lambda: ask()[1] == 7)
 
 
-def test_uvicorn_that_reloads(tmp_path):
+def test_uvicorn_with_reloader(tmp_path):
     pytest.importorskip("uvicorn")
     fill(tmp_path)
     write_application(tmp_path, ASGI, share=True)
@@ -202,7 +205,7 @@ def test_uvicorn_that_reloads(tmp_path):
 
 
 @pytest.mark.slow
-def test_flask_that_reloads(tmp_path):
+def test_flask_with_reloader(tmp_path):
     pytest.importorskip("flask")
     fill(tmp_path)
     (tmp_path / "web.py").write_text(f"""
@@ -274,7 +277,7 @@ def count():
             timeout=DEADLINE,
         )
     finally:
-        worker.terminate()  # it alone, for it ends its pool
+        worker.terminate()  # only the worker, which stops its own pool
         worker.communicate()
 
 
@@ -300,7 +303,7 @@ def test_multiprocessing(method, tmp_path):
         assert len(db["users"]) == 105
 
 
-def test_a_notebook_beside_a_service(tmp_path):
+def test_notebook_alongside_a_service(tmp_path):
     pytest.importorskip("ipykernel")
     from jupyter_client import KernelManager
 
@@ -320,7 +323,7 @@ def test_a_notebook_beside_a_service(tmp_path):
         notebook.start_channels()
         notebook.wait_for_ready()
         with velocity.open(tmp_path / "data", share=True) as service:
-            for _ in range(2):  # people run a cell again
+            for _ in range(2):  # users often rerun a cell
                 cell(
                     "import velocity; db = velocity.open('data', read_only=True); db['users'].find()"
                 )
@@ -338,7 +341,7 @@ def test_a_notebook_beside_a_service(tmp_path):
 
 @pytest.mark.parametrize("setting", ["share=True", "lock_timeout=600"])
 def test_cron_jobs_that_overlap(tmp_path, setting):
-    """Started as cron starts them: by a shell, without a terminal, and with next to no environment."""
+    """Start the jobs as cron does: from a shell, with no terminal and a minimal environment."""
     fill(tmp_path)
     (tmp_path / "job.py").write_text(f"""
 import velocity
@@ -375,7 +378,9 @@ sys.stdin.read()
 
 
 def test_containers_that_share_a_volume(tmp_path):
-    """Each has processes, mounts and a network of its own, and the volume at another path."""
+    """Each container has its own pid, mount and network namespaces, and mounts the volume at a
+    different path from the host's.
+    """
     fill(tmp_path)
     inside = [
         "unshare",
@@ -392,7 +397,7 @@ def test_containers_that_share_a_volume(tmp_path):
         not shutil.which("unshare")
         or subprocess.run([*inside, "true"], capture_output=True, timeout=DEADLINE).returncode
     ):
-        pytest.skip("this machine lets nobody make a container")
+        pytest.skip("cannot create namespaces on this machine")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with ExitStack() as ending:
         containers = []
@@ -405,7 +410,7 @@ def test_containers_that_share_a_volume(tmp_path):
         with velocity.open(tmp_path / "data", read_only=True) as reader:
             assert reader["users"]["a"]["n"] == 7
         with velocity.open(tmp_path / "data", share=True, timeout=600) as db:
-            assert db.owner == 1  # as its container counts
+            assert db.owner == 1  # the pid inside its container
             containers[0].kill()
             eventually(lambda: db.owner == os.getpid())
             assert db["users"]["a"]["n"] == 7

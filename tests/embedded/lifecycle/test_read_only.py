@@ -1,6 +1,7 @@
-"""read_only on a directory that nobody owns: everything is there to be read, and no file is touched.
+"""read_only on a directory without an owner: all data is readable, and no file is modified.
 
-test_following.py has what is seen beside an owner."""
+test_following.py covers reading while an owner is running.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +31,7 @@ def fill(db):
 
 
 @pytest.mark.parametrize("killed", [False, True], ids=["closed", "killed"])
-def test_all_is_read_and_nothing_written(durable, killed, tmp_path, small_segments):
+def test_reads_everything_and_modifies_no_file(durable, killed, tmp_path, small_segments):
     db = durable.open(flush_interval=3600)
     expected = fill(db)
     directory = durable.path
@@ -59,7 +60,7 @@ def test_all_is_read_and_nothing_written(durable, killed, tmp_path, small_segmen
     assert state(directory) == before
 
 
-def test_without_permission_to_write(persistent):
+def test_needs_no_write_permission(persistent):
     expected = fill(persistent.open())
     persistent.close()
     for path in persistent.path.iterdir():
@@ -83,7 +84,7 @@ def test_without_permission_to_write(persistent):
         path.chmod(0o644)
 
 
-def test_it_keeps_nobody_from_owning_the_directory(durable):
+def test_reader_does_not_block_an_owner(durable):
     fill(durable.open())
     durable.close()
     with durable.open(read_only=True) as reader:
@@ -102,23 +103,23 @@ with velocity.open({str(durable.path)!r}) as db:
 @pytest.mark.parametrize(
     "settings", [{"read_only": True}, {"create": False}], ids=lambda s: next(iter(s))
 )
-def test_where_there_is_no_database(tmp_path, settings):
+def test_missing_database_raises_not_found(tmp_path, settings):
     (tmp_path / "empty").mkdir()
     (tmp_path / "other").mkdir()
     (tmp_path / "other" / "thesis.txt").touch()
     for name in ("nowhere", "empty", "other"):
-        with pytest.raises(NotFoundError, match=f"{name}: there is no database"):
+        with pytest.raises(NotFoundError, match=f"{name}: no database found"):
             velocity.open(tmp_path / name, **settings)
     assert sorted(path.name for path in tmp_path.rglob("*")) == ["empty", "other", "thesis.txt"]
 
 
-def test_create_false_opens_what_is_there(tmp_path):
+def test_create_false_opens_an_existing_database(tmp_path):
     velocity.open(tmp_path / "d").close()
     with velocity.open(tmp_path / "d", create=False) as db:
         db.create_collection("users").put("a", {})
 
 
-def test_a_schema_whose_defaults_were_not_filled_in(persistent):
+def test_schema_defaults_are_visible_in_a_read_only_copy(persistent):
     users = persistent.open().create_collection("users")
     users.put("a", {})
     users.evolve(
@@ -131,7 +132,7 @@ def test_a_schema_whose_defaults_were_not_filled_in(persistent):
         assert db["users"].find_one({"n": 1}).id == "a"
 
 
-def test_a_copy_that_is_damaged_says_so(persistent):
+def test_deleted_segment_raises_corruption_error(persistent):
     fill(persistent.open())
     persistent.close()
     next(persistent.path.glob("*.seg")).unlink()

@@ -1,4 +1,4 @@
-"""What is counted of calls, and the log of queries that take long."""
+"""Call statistics and the slow query log."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ def test_every_call_is_counted_by_its_kind():
         found = counts(db)
     assert found["get"] == 1001 and found["put"] == 300
     assert found["get_many"] == found["delete"] == found["compare_and_swap"] == 1
-    assert found["find"] == 2 + 1  # the first claim of a kind looks for its document by find_one
+    assert found["find"] == 2 + 1  # the first claim of a query shape also calls find_one
     assert found["count"] == found["aggregate"] == 1
     assert found["find_one_and_update"] == 1 and found["update"] >= 1 and found["batch"] >= 1
 
 
-def test_calls_in_memory_are_sampled_and_stand_for_all(tmp_path):
+def test_in_memory_calls_are_sampled_and_extrapolated(tmp_path):
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {})
@@ -81,7 +81,7 @@ def test_syncs_are_timed(tmp_path):
     assert sum(calls["put"]["times"]) == calls["put"]["count"] == 5
 
 
-def test_calls_of_clients_are_counted_where_the_database_is(tmp_path):
+def test_client_calls_are_counted_on_the_server(tmp_path):
     with velocity.open(tmp_path / "data") as db, velocity.serve(db, "127.0.0.1:0") as server:
         db.create_collection("users")
         with velocity.connect(*server.addresses) as remote:
@@ -108,16 +108,18 @@ def test_slow_queries_are_logged_with_their_plan(caplog):
         users.aggregate([{"$match": {"age": 5}}, {"$count": "n"}])
         users.update_where({"age": 5}, {"old": False})
         slow = db.slow_queries()
-    said = [record.getMessage() for record in caplog.records if "slow query" in record.getMessage()]
-    assert len(slow) == len(said) >= 5
+    logged = [
+        record.getMessage() for record in caplog.records if "slow query" in record.getMessage()
+    ]
+    assert len(slow) == len(logged) >= 5
     first, second = slow[-1], slow[-2]
     assert (first["collection"], first["call"], first["sort"]) == ("users", "find", "'name'")
-    assert "by the index age" in first["plan"] and first["plan"] in said[0]
-    assert "by all documents" in second["plan"] and "n7" in second["query"]
+    assert "index age" in first["plan"] and first["plan"] in logged[0]
+    assert "full collection scan" in second["plan"] and "n7" in second["query"]
     assert {each["call"] for each in slow} >= {"find", "count", "aggregate", "update"}
 
 
-def test_a_query_that_is_refused_stays_refused():
+def test_invalid_query_still_raises_with_the_slow_query_log():
     with velocity.open(slow_query=0) as db:
         users = db.create_collection("users")
         with pytest.raises(QueryError, match="nonsense"):
@@ -125,12 +127,12 @@ def test_a_query_that_is_refused_stays_refused():
         assert db.slow_queries()[0]["call"] == "find"
 
 
-def test_quick_queries_are_not_told_of(caplog):
+def test_fast_queries_are_not_logged(caplog):
     with velocity.open(slow_query=60) as db:
         db.create_collection("users").find({"a": 1})
         assert db.slow_queries() == [] and "slow" not in caplog.text
 
 
-def test_the_setting_is_seconds():
+def test_negative_slow_query_is_rejected():
     with pytest.raises(ConfigError, match="slow_query"):
         velocity.open(slow_query=-1)

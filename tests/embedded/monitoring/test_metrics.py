@@ -12,6 +12,7 @@ import pytest
 import velocity
 from velocity import ConfigError
 from velocity.py.monitoring.metrics import COUNTERS, GAUGES
+from velocity.py.runtime.aliases import without_aliases
 
 DOCS = Path(__file__).parents[3] / "docs" / "operations" / "monitoring"
 prometheus_client = pytest.importorskip("prometheus_client")
@@ -22,12 +23,12 @@ def registry():
     return prometheus_client.CollectorRegistry()
 
 
-def test_what_is_counted(registry, tmp_path):
+def test_metrics_report_counts_and_sizes(registry, tmp_path):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         registry.register(db.metrics())
         value = registry.get_sample_value
         users = db.create_collection("users")
-        users.put("u0", {"n": 0})  # its field's name is a write, too
+        users.put("u0", {"n": 0})  # defining the field name is also a write
         before = value("velocity_writes_total")
         for n in range(3):
             users.put(f"u{n}", {"n": n})
@@ -41,11 +42,11 @@ def test_what_is_counted(registry, tmp_path):
         assert value("velocity_healthy", {"check": "disk"}) == 1
 
 
-def test_every_number_of_stats_is_there_or_follows(registry):
+def test_every_stat_is_exported_or_derivable(registry):
     with velocity.open() as db:
         registry.register(db.metrics())
         names = {metric.name for metric in registry.collect()}
-        stats = {**vars(db.stats()), **db.stats().extra}
+        stats = {**vars(db.stats()), **without_aliases(db.stats().extra)}
     parts = {"record", "table", "index", "name", "cache", "column"}
     follow = {"memory_usage", "cache_hit_ratio", "live_bytes", "garbage_bytes", "extra"}
     shown = {of for of, _ in (*GAUGES.values(), *COUNTERS.values())}
@@ -54,7 +55,7 @@ def test_every_number_of_stats_is_there_or_follows(registry):
     assert {f"velocity_{name}" for name in (*GAUGES, *COUNTERS)} <= names
 
 
-def test_a_closed_or_forgotten_database_gives_nothing(registry):
+def test_closed_or_collected_database_exports_nothing(registry):
     db = velocity.open()
     registry.register(db.metrics())
     db.close()
@@ -64,13 +65,13 @@ def test_a_closed_or_forgotten_database_gives_nothing(registry):
     assert list(registry.collect()) == []
 
 
-def test_without_the_library(monkeypatch):
+def test_missing_library_error_names_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "prometheus_client", None)
     with velocity.open() as db, pytest.raises(ConfigError, match=r'pip install "\.\[metrics\]"'):
         db.metrics()
 
 
-def test_alerts_and_board_use_metrics_that_are_there(registry, tmp_path):
+def test_alert_rules_and_dashboard_use_existing_metrics(registry, tmp_path):
     with velocity.open(tmp_path / "data") as db:
         registry.register(db.metrics())
         db.create_collection("users").put("a", {})

@@ -1,4 +1,4 @@
-"""What an operator must know reaches the logger "velocity"."""
+"""Events that an operator needs to know about are sent to the "velocity" logger."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def texts(caplog, level):
     return [r.getMessage() for r in caplog.records if r.name == "velocity" and r.levelno == level]
 
 
-def test_a_torn_tail_that_was_cut_is_reported_once_the_database_is_open(tmp_path, caplog):
+def test_truncated_torn_tail_is_logged_at_open(tmp_path, caplog):
     with velocity.open(tmp_path / "data", flush_interval=3600) as db:
         db.create_collection("users").put("a", {"text": "x" * 100})
         crashed = image(tmp_path / "data", tmp_path / "crashed")
@@ -26,11 +26,11 @@ def test_a_torn_tail_that_was_cut_is_reported_once_the_database_is_open(tmp_path
     cut(last, used_size(last) - 8)
     with velocity.open(crashed):
         (text,) = texts(caplog, logging.WARNING)
-        assert "a torn tail was cut off" in text
+        assert "truncated an incomplete write (torn tail)" in text
         assert last.name in text
 
 
-def test_a_lock_that_is_taken_over(persistent, caplog):
+def test_taking_over_the_lock_of_a_killed_process_is_logged(persistent, caplog):
     holder = spawn("hold", str(persistent.path), "persistent")
     holder.read_ack()
     holder.kill()
@@ -42,18 +42,18 @@ def test_a_lock_that_is_taken_over(persistent, caplog):
 
 
 @pytest.mark.needs("single_node")
-def test_a_slow_open(persistent, caplog, monkeypatch):
+def test_slow_open_is_logged(persistent, caplog, monkeypatch):
     monkeypatch.setattr(opening, "SLOW_OPEN", 0)
     persistent.open()
     (text,) = texts(caplog, logging.WARNING)
-    assert f"{persistent.path}: took" in text
+    assert f"{persistent.path}: opening took" in text
 
 
-def test_numbers_that_may_mean_another_unit(tmp_path, caplog):
+def test_size_that_suggests_the_wrong_unit_is_logged(tmp_path, caplog):
     with velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size=16 * 2**20) as db:
         db.create_collection("users").put("a", {})
     (text,) = texts(caplog, logging.WARNING)
-    assert "cache_size=16777216 was taken for megabytes: 16 TiB" in text
+    assert "cache_size=16777216 is in megabytes, so it means 16 TiB" in text
     caplog.clear()
     velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size="16MB").close()
     velocity.open(max_memory="1GiB").close()

@@ -1,4 +1,4 @@
-"""stats, health, verify, flush, compact: what an operator sees."""
+"""The operator's calls: stats, health, verify, flush and compact."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ def test_memory_is_accounted_for(db):
     else:
         assert grown < 6_000_000
     users.clear()
-    # A spare region and the last one, in which retired blocks wait, may stay.
+    # A spare region may remain, and so may the last one, which holds retired blocks.
     eventually(lambda: db.stats().memory_usage < start + 5_000_000)
 
 
 @pytest.mark.needs("same_process")
-def test_the_parts_of_memory_are_counted_once(db):
+def test_memory_components_are_counted_once(db):
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"text": "x" * 20}) for n in range(50_000))
     stats = db.stats()
@@ -38,7 +38,7 @@ def test_the_parts_of_memory_are_counted_once(db):
 
 
 @pytest.mark.needs("directory")
-def test_disk_usage_is_what_the_files_take(durable):
+def test_disk_usage_matches_the_file_sizes(durable):
     db = durable.open()
     db.create_collection("users").put_many((f"u{n}", {"text": "x" * 1000}) for n in range(3000))
     db.flush()
@@ -66,7 +66,7 @@ def test_flush_makes_everything_durable(durable):
     db.flush()
 
 
-def test_flush_of_a_memory_only_database_is_fine():
+def test_flush_and_compact_are_no_ops_in_memory_only_mode():
     with velocity.open() as db:
         db.create_collection("users").insert("a", {})
         db.flush()
@@ -80,7 +80,7 @@ def test_writes_reach_the_disk_without_flush(durable):
 
 
 @pytest.mark.needs("no_outbox")
-def test_compact_gives_space_back(durable):
+def test_compact_reclaims_space(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"text": os.urandom(500).hex()}) for n in range(5000))
@@ -90,10 +90,10 @@ def test_compact_gives_space_back(durable):
             users.delete(f"u{n}")
             del expected[f"u{n}"]
     db.flush()
-    given_back = db.compact()
+    reclaimed = db.compact()
     after = db.stats()
     assert after.garbage_ratio < 0.2
-    assert given_back >= 0
+    assert reclaimed >= 0
     assert contents(users) == expected
     durable.close()
     assert (
@@ -138,7 +138,7 @@ def test_deleted_documents_stay_deleted_after_compactions(durable):
 
 
 @pytest.mark.needs("large_writes", "no_outbox")
-def test_space_comes_back_by_itself(durable):
+def test_space_is_reclaimed_automatically(durable):
     db = durable.open()
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"data": os.urandom(1000)}) for n in range(12_000))
@@ -175,7 +175,7 @@ def test_verify_changes_nothing(durable):
 
 
 @pytest.mark.parametrize("turns", [1, 3])
-def test_overwriting_for_long_does_not_fill_the_disk(turns, persistent):
+def test_sustained_overwrites_do_not_fill_the_disk(turns, persistent):
     db = persistent.open()
     users = db.create_collection("users")
     data = os.urandom(20_000)

@@ -1,4 +1,4 @@
-"""Config(tracing=True): a span of OpenTelemetry for each call."""
+"""Config(tracing=True) creates an OpenTelemetry span for each call."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_each_call_is_a_span(spans):
     }
 
 
-def test_items_are_calls(spans):
+def test_item_access_creates_spans(spans):
     with velocity.open(tracing=True) as db:
         users = db.create_collection("users")
         users["a"] = {"n": 1}
@@ -53,7 +53,7 @@ def test_items_are_calls(spans):
     assert [span.name for span in spans()] == ["put users", "get users", "delete users"]
 
 
-def test_an_error_is_on_its_span(spans):
+def test_error_is_recorded_on_the_span(spans):
     with velocity.open(tracing=True) as db:
         users = db.create_collection("users")
         users.insert("a", {})
@@ -86,14 +86,14 @@ def test_a_failed_call_records_only_the_type_of_its_error(spans, call):
     assert not spans()[-1].status.is_ok
 
 
-def test_others_make_none_and_have_the_plain_type(spans):
+def test_untraced_database_creates_no_spans_and_uses_the_plain_class(spans):
     with velocity.open() as db:
         assert type(db.create_collection("users")) is DirectCollection
         db["users"].put("a", {})
     assert spans() == ()
 
 
-def test_without_the_library(monkeypatch):
+def test_missing_library_error_names_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry.trace", None)
     with pytest.raises(ConfigError, match=r'pip install "\.\[tracing\]"'):
         velocity.open(tracing=True)

@@ -1,5 +1,7 @@
-"""When columns are cached and when their memory comes back. That they say what the documents do:
-tests/property/test_column_cache.py."""
+"""When columns are cached, and when their memory is freed.
+
+tests/property/test_column_cache.py checks that cached columns match the documents.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,7 @@ def test_the_second_read_caches(read):
         assert db.stats().memory_usage < before - COUNT * 9
 
 
-def test_a_collection_takes_its_columns_with_it():
+def test_dropping_a_collection_frees_its_columns():
     with velocity.open() as db:
         users = fill(db)
         for _ in range(2):
@@ -60,7 +62,7 @@ def test_a_collection_takes_its_columns_with_it():
 
 
 def test_an_expired_document_has_no_row():
-    """From the instant on, also before it is removed."""
+    """The row disappears at the expiry time, even before the document is removed."""
     with velocity.open() as db:
         users = fill(db)
         for _ in range(2):
@@ -68,7 +70,7 @@ def test_an_expired_document_has_no_row():
         for turn in range(30):
             users.insert(f"short{turn}", {"n": -1}, ttl=0.01)
             doc = users.get(f"short{turn}")
-            # Not asleep: what removes it wakes at that instant, too.
+            # Busy-wait, because the reaper also wakes at that instant.
             for _ in repeat_until(
                 lambda doc=doc: doc is None or datetime.now(timezone.utc) > doc.expires
             ):
@@ -77,7 +79,7 @@ def test_an_expired_document_has_no_row():
         assert cached(db) > COUNT * 9
 
 
-def test_fields_of_too_many_values_are_read_from_the_documents():
+def test_long_or_high_cardinality_strings_are_not_cached():
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put_many((f"u{n}", {"long": "x" * 300, "name": f"name {n}"}) for n in range(70_000))
@@ -89,8 +91,8 @@ def test_fields_of_too_many_values_are_read_from_the_documents():
         assert cached(db) < 70_000
 
 
-def test_columns_make_way_for_documents():
-    """As many documents fit under max_memory as would without them."""
+def test_columns_are_evicted_for_documents():
+    """As many documents fit under max_memory as without cached columns."""
     counts = []
     for reads in (0, 3):
         with velocity.open(max_memory=8 << 20) as db:

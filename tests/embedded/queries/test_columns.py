@@ -33,7 +33,7 @@ KINDS = {
         [1, 2.5, True, "s", b"b", [1], {"a": 2}, datetime(2000, 1, 1, tzinfo=UTC)],
         "object",
     ),
-    "lists": ([[1, 2], [3, 4]], "object"),  # of one length: not a matrix
+    "lists": ([[1, 2], [3, 4]], "object"),  # equal lengths must not become a matrix
     "objects": ([{"a": 1}, {"a": [2, {"b": 3}]}], "object"),
 }
 
@@ -43,13 +43,13 @@ def fill(users, values, name="x"):
 
 
 def rows(users, path, filter=None):
-    """Id -> what stands in its row."""
+    """Return a dict from each id to its value in the column."""
     [ids, data] = users._columns([None, path], filter)
     return dict(zip(ids.objects(), data.objects(), strict=True))
 
 
 def plain(values):
-    """As the array has them: times without a zone."""
+    """Return the values as an array holds them, with naive datetimes."""
     return [v.replace(tzinfo=None) if isinstance(v, datetime) else v for v in values]
 
 
@@ -94,7 +94,7 @@ def test_arrays_may_be_written_to_and_outlive_the_database():
     assert array.sum() == sum(range(1, 1001))
 
 
-def test_nothing_there():
+def test_empty_collection_and_missing_field():
     with velocity.open() as db:
         users = db.create_collection("users")
         assert users.column("x").shape == (0,)
@@ -111,7 +111,11 @@ def test_paths():
         users.insert("b", {"x": {"y": 2}, "l": [{"q": 8}], "a.b": 3, "": 4})
         users.insert("c", {"x": [{"y": 9}], "l": 3})
         assert rows(users, "x.y.z") == {"a": 1, "b": None, "c": None}
-        assert rows(users, "x.y") == {"a": {"z": 1}, "b": 2, "c": None}  # through a list: many
+        assert rows(users, "x.y") == {
+            "a": {"z": 1},
+            "b": 2,
+            "c": None,
+        }  # a list gives no single value
         assert rows(users, "x.0.y") == {"a": None, "b": None, "c": 9}
         assert rows(users, "l.0") == {"a": [5, 6], "b": {"q": 8}, "c": None}
         assert rows(users, "l.0.1") == {"a": 6, "b": None, "c": None}
@@ -119,8 +123,8 @@ def test_paths():
         assert sorted(users.column("_id")) == ["a", "b", "c"]
 
 
-def test_names_that_stand_in_the_documents():
-    """Names longer than 255 bytes have no number."""
+def test_inline_field_names():
+    """Names longer than 255 bytes are stored inline, without a name number."""
     long = "n" * 300
     with velocity.open() as db:
         users = db.create_collection("users")
@@ -138,7 +142,7 @@ def test_filter():
         users = db.create_collection("users")
         users.put_many((f"u{n}", {"n": n, "s": f"text {n}"}) for n in range(5000))
         assert sorted(users.column("n", {"n": {"$gte": 4990}})) == list(range(4990, 5000))
-        # Python's part in it: a pattern that the core cannot decide.
+        # A regex that the core cannot evaluate, so Python does.
         array = db.column("users", "n", {"s": {"$regex": "^text (1|2)7.?$"}, "n": {"$lt": 200}})
         assert sorted(array) == [17, 27, 170, 171, 172, 173, 174, 175, 176, 177, 178, 179]
 
@@ -174,7 +178,7 @@ def test_all_modes_with_documents_on_disk(store):
 @pytest.mark.parametrize(
     "path", ["", ".", "a.", ".a", "a..b", "\ud800", 5, None, ["x"], "a." * 200 + "a"]
 )
-def test_what_is_no_path(path):
+def test_invalid_path_is_rejected(path):
     with velocity.open() as db:
         users = db.create_collection("users")
         fill(users, [1])
@@ -193,7 +197,7 @@ def test_other_bad_arguments():
         users.column("x")
 
 
-def test_times_of_any_zone_are_utc():
+def test_datetimes_are_converted_to_utc():
     east = timezone(timedelta(hours=5, minutes=45))
     with velocity.open() as db:
         users = db.create_collection("users")
@@ -201,7 +205,7 @@ def test_times_of_any_zone_are_utc():
         assert users.column("x")[0] == numpy.datetime64("2020-01-01T00:00:00")
 
 
-def test_filters_that_speak_of_ids(users):
+def test_filters_on_ids(users):
     users.put_many((f"u{n}", {"n": n}) for n in range(5))
     assert users.column("n", {"_id": "u3"}).tolist() == [3]
     assert sorted(users.column("n", {"_id": {"$ne": "u3"}, "n": {"$gt": 0}})) == [1, 2, 4]

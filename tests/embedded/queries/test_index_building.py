@@ -1,4 +1,7 @@
-"""What others may do while create_index builds: it is held in the middle, where it reads a document from disk."""
+"""Concurrent operations during create_index.
+
+The build is paused while it reads a document from disk.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ COUNT = 3_000
 
 @pytest.fixture
 def db(persistent):
-    """With documents that are all on disk, and none in memory."""
+    """Return a database whose documents are all on disk, and none in memory."""
     with persistent.open() as db:
         db.create_collection("jobs").put_many(
             (f"j{n}", {"n": n, "tags": [n % 3]}) for n in range(COUNT)
@@ -34,7 +37,7 @@ def jobs(db):
     return db["jobs"]
 
 
-def agree(jobs):
+def check_indexes(jobs):
     documents = {id: doc[1] for id, doc in contents(jobs).items()}
     for info in jobs.indexes:
         assert held(jobs, info.name) == expected(documents, info.fields)
@@ -42,7 +45,7 @@ def agree(jobs):
 
 
 @pytest.mark.parametrize("unique", [False, True])
-def test_writes_go_on(jobs, unique):
+def test_writes_continue_during_the_build(jobs, unique):
     build = Held(lambda: jobs.create_index("n", unique=unique))
     assert jobs.indexes == []
     for n in range(0, COUNT, 3):
@@ -54,12 +57,12 @@ def test_writes_go_on(jobs, unique):
     assert jobs.count({"n": {"$lt": 0}}) == COUNT // 3
     assert build.end() == "n_1"
     assert len(jobs.indexes) == 1
-    agree(jobs)
+    check_indexes(jobs)
 
 
-def test_duplicates_that_come_while_a_unique_index_is_built(jobs):
+def test_duplicate_written_during_a_unique_build_fails_it(jobs):
     build = Held(lambda: jobs.create_index("n", unique=True))
-    jobs.put("twin", {"n": 5})  # not yet held to it
+    jobs.put("twin", {"n": 5})  # the constraint is not enforced yet
     error = build.end()
     assert isinstance(error, UniqueError) and "'j5'" in str(error) and "'twin'" in str(error)
     assert jobs.indexes == []
@@ -69,24 +72,24 @@ def test_duplicates_that_come_while_a_unique_index_is_built(jobs):
         jobs.put("twin", {"n": 5})
 
 
-def test_a_document_that_does_not_fit_while_it_is_built(jobs):
+def test_unindexable_document_is_rejected_during_the_build(jobs):
     build = Held(lambda: jobs.create_index(["tags", "n"]))
     with pytest.raises(SchemaError, match="lists"):
         jobs.put("lists", {"n": [1, 2], "tags": [1, 2]})
     jobs.put("list", {"n": [1, 2], "tags": 1})
     assert build.end() == "tags_1_n_1"
-    agree(jobs)
+    check_indexes(jobs)
 
 
-def test_a_document_that_did_not_fit_is_made_to_while_it_is_built(jobs):
+def test_unindexable_document_can_be_fixed_during_the_build(jobs):
     jobs.put("lists", {"n": [1, 2], "tags": [1, 2]})
     build = Held(lambda: jobs.create_index(["tags", "n"]))
     jobs.put("lists", {"n": 1, "tags": [1, 2]})
     assert build.end() == "tags_1_n_1"
-    agree(jobs)
+    check_indexes(jobs)
 
 
-def test_of_several_that_build_one_name_the_others_wait(jobs):
+def test_concurrent_builds_of_one_name_wait_for_the_first(jobs):
     build = Held(lambda: jobs.create_index("n"))
     asked, outcomes = threading.Barrier(3), {}
 
@@ -105,28 +108,28 @@ def test_of_several_that_build_one_name_the_others_wait(jobs):
         other.start()
     asked.wait(DEADLINE)
     with pytest.raises(NotFoundError):
-        jobs.drop_index("n_1")  # it is not there yet
-    assert jobs.create_index("-n", name="other") == "other"  # built meanwhile, all of it
+        jobs.drop_index("n_1")  # it does not exist yet
+    assert jobs.create_index("-n", name="other") == "other"  # built completely during the pause
     assert build.end() == "n_1"
     for other in others:
         join(other)
-    assert outcomes["n"] == "n_1" and "another definition" in outcomes["-n"]
+    assert outcomes["n"] == "n_1" and "a different definition" in outcomes["-n"]
     assert jobs.create_index("n") == "n_1"
     assert [index.name for index in jobs.indexes] == ["other", "n_1"]
-    agree(jobs)
+    check_indexes(jobs)
 
 
-def test_dropped_while_it_is_built(jobs):
+def test_dropping_the_index_aborts_the_build(jobs):
     build = Held(lambda: jobs.create_index("n"))
     assert engine.drop_index(engine_collection(jobs), "n_1")
     error = build.end()
-    assert isinstance(error, NotFoundError) and "dropped while it was built" in str(error)
+    assert isinstance(error, NotFoundError) and "dropped while it was being built" in str(error)
     assert jobs.indexes == [] and not engine.drop_index(engine_collection(jobs), "n_1")
     jobs.create_index("n")
-    agree(jobs)
+    check_indexes(jobs)
 
 
-def test_its_collection_is_dropped(db, jobs):
+def test_dropping_the_collection_aborts_the_build(db, jobs):
     build = Held(lambda: jobs.create_index("n"))
     dropping = threading.Thread(target=db.drop_collection, args=("jobs",), daemon=True)
     dropping.start()
@@ -138,7 +141,7 @@ def test_its_collection_is_dropped(db, jobs):
 
 
 @pytest.mark.needs("same_process")
-def test_the_database_is_closed(persistent, db, jobs):
+def test_closing_the_database_aborts_the_build(persistent, db, jobs):
     build = Held(lambda: jobs.create_index("n"))
     closing = threading.Thread(target=db.close, daemon=True)
     closing.start()

@@ -1,4 +1,4 @@
-"""What the engine's indexes hold after each kind of write, their limits and their memory."""
+"""Index entries after each kind of write, and the limits and memory use of indexes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def fill(jobs, count=100):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_names_and_what_is_listed(db, jobs):
+def test_index_names_and_listing(db, jobs):
     fill(jobs)
     assert jobs.create_index("n") == "n_1"
     assert db.create_index("jobs", ["state", "-priority"]) == "state_1_priority_-1"
@@ -52,14 +52,14 @@ def test_names_and_what_is_listed(db, jobs):
     assert [info.name for info in jobs.indexes] == ["state_1_priority_-1"]
 
 
-def test_indexes_that_are_not_there(jobs):
+def test_missing_index_is_not_found(jobs):
     with pytest.raises(NotFoundError, match="absent"):
         jobs.drop_index("absent")
     assert find_index(engine_collection(jobs), "absent") is None
 
 
 @pytest.mark.needs("atomic")
-def test_every_way_to_write_is_kept(db, jobs):
+def test_every_kind_of_write_updates_the_index(db, jobs):
     jobs.create_index(["state", "-priority"])
     documents = fill(jobs, 20)
     index = "state_1_priority_-1"
@@ -151,7 +151,7 @@ def test_a_list_is_indexed_by_each_of_its_elements(jobs):
         assert held(jobs, info.name) == expected(documents, info.fields)
 
 
-def test_lists_in_two_fields_are_refused(jobs):
+def test_lists_in_two_indexed_fields_are_rejected(jobs):
     jobs.create_index(["a", "b"])
     jobs.put("ok", {"a": [1, 2], "b": 3})
     with pytest.raises(SchemaError, match="a_1_b_1.*lists"):
@@ -161,14 +161,14 @@ def test_lists_in_two_fields_are_refused(jobs):
     assert contents(jobs) == {"ok": (1, {"a": [1, 2], "b": 3})}
     jobs.drop_index("a_1_b_1")
     jobs.put("no", {"a": [1], "b": [2]})
-    with pytest.raises(SchemaError, match="document no"):
+    with pytest.raises(SchemaError, match="document 'no'"):
         jobs.create_index(["a", "b"])
     assert jobs.indexes == []
 
 
-def test_too_long_a_value(jobs):
+def test_key_over_the_size_limit_is_rejected(jobs):
     jobs.create_index("s")
-    jobs.put("fits", {"s": "x" * 1022})  # a byte before and a byte behind it
+    jobs.put("fits", {"s": "x" * 1022})  # the key adds one byte at each end
     with pytest.raises(SchemaError, match=r"s_1.*1,024"):
         jobs.put("long", {"s": "x" * 1023})
     with pytest.raises(SchemaError):
@@ -176,18 +176,18 @@ def test_too_long_a_value(jobs):
     assert list(jobs) == ["fits"]
     jobs.drop_index("s_1")
     jobs.put("long", {"s": "x" * 1023})
-    with pytest.raises(SchemaError, match="document long"):
+    with pytest.raises(SchemaError, match="document 'long'"):
         jobs.create_index("s")
     jobs.put("long", {"s": "short"})
     jobs.create_index("s")
     jobs.create_index(["tags", "t"])
-    with pytest.raises(SchemaError, match=r"tags_1_t_1.*1,024"):  # together, too
+    with pytest.raises(SchemaError, match=r"tags_1_t_1.*1,024"):  # the limit is for the entire key
         jobs.put("both", {"tags": ["x" * 600, "y"], "t": "z" * 600})
     jobs.put("both", {"tags": ["x" * 600, "y"], "t": "z" * 400})
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_batch_may_hand_a_unique_value_on(db, jobs):
+def test_batch_can_move_a_unique_value_between_documents(db, jobs):
     jobs.create_index("email", unique=True)
     jobs.put_many([("a", {"email": "x"}), ("b", {"email": "y"})])
     db.batch(
@@ -211,7 +211,7 @@ def test_a_batch_may_hand_a_unique_value_on(db, jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_an_expired_document_holds_nothing(jobs):
+def test_expired_document_releases_its_unique_key(jobs):
     jobs.put("old", {"v": 1}, ttl=1000)
     jobs.create_index("v", unique=True)
     with pytest.raises(UniqueError):
@@ -226,9 +226,9 @@ def test_an_expired_document_holds_nothing(jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_what_has_expired_is_not_found_and_no_duplicate_before_it_is_removed(jobs):
+def test_expired_document_is_ignored_before_it_is_removed(jobs):
     jobs.put("new", {"v": 1})
-    for _ in range(30):  # until it is asked for before it has been removed
+    for _ in range(30):  # so that some query runs before the document is removed
         jobs.create_index("v", name="plain")
         jobs.put("old", {"v": 1}, ttl=1e-6)
         eventually(lambda: "old" not in jobs, every=0)
@@ -243,7 +243,7 @@ def test_what_has_expired_is_not_found_and_no_duplicate_before_it_is_removed(job
 
 
 @pytest.mark.needs("unique_indexes")
-def test_indexes_are_there_after_reopening(durable):
+def test_indexes_survive_reopening(durable):
     db = durable.open()
     jobs = db.create_collection("jobs")
     documents = fill(jobs, 3000)
@@ -266,7 +266,7 @@ def test_indexes_are_there_after_reopening(durable):
             jobs.put("other", {"n": 1})
 
 
-def test_a_dropped_index_is_gone_for_who_holds_it(db, jobs):
+def test_handle_of_a_dropped_index_raises(db, jobs):
     fill(jobs)
     jobs.create_index("n")
     held_one = find_index(engine_collection(jobs), "n_1")
@@ -284,7 +284,7 @@ def test_a_dropped_index_is_gone_for_who_holds_it(db, jobs):
 
 
 @pytest.mark.needs("no_outbox")
-def test_memory_is_counted_and_given_back(db, jobs):
+def test_index_memory_is_counted_and_freed(db, jobs):
     fill(jobs, 5000)
     before = db.stats().extra["index_memory"]
     jobs.create_index("n")
@@ -295,7 +295,7 @@ def test_memory_is_counted_and_given_back(db, jobs):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_partial_index_holds_what_matches(store):
+def test_partial_index_contains_only_matching_documents(store):
     db = store.open()
     jobs = db.create_collection("jobs")
     documents = fill(jobs)

@@ -1,4 +1,4 @@
-"""A write looks only at indexes of which a field has changed: none may be passed over wrongly."""
+"""A write skips indexes whose fields did not change. It must never skip an affected one."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import velocity
 from support.models.index_model import expected, held
 from support.store import contents
 
-# More fields than there are bits to remember what changed, and one whose name is too long for a
+# More fields than the changed-fields mask has bits, and one whose name is too long for a name
 # number.
 NAMES = [f"f{i}" for i in range(70)]
 LONG = "long" * 70
@@ -27,7 +27,7 @@ PARTIAL = {
 }
 
 
-def test_fields_as_a_sort_has_them(db):
+def test_fields_accept_sort_style_pairs(db):
     jobs = db.create_collection("jobs")
     assert jobs.create_index([("state", 1), ("priority", -1)]) == jobs.create_index(
         ["state", "-priority"]
@@ -73,7 +73,7 @@ def some_fields(rng):
     return fields
 
 
-def test_every_index_follows_its_fields(things):
+def test_every_index_tracks_changes_of_its_fields(things):
     rng = random.Random(17)
     for _ in range(12):
         for _ in range(25):
@@ -88,7 +88,7 @@ def test_every_index_follows_its_fields(things):
         check(things)
 
 
-def test_a_name_that_comes_after_its_index(things):
+def test_field_name_first_used_after_the_index_is_created(things):
     things.create_index("late", name="late")
     things.put("a", {"f0": 1})
     things.update("a", {"late": 5})
@@ -96,7 +96,7 @@ def test_a_name_that_comes_after_its_index(things):
     assert held(things, "late") == expected({"a": {"late": 5}}, ("late",))
 
 
-def test_indexes_that_go_leave_the_others(things):
+def test_dropping_an_index_keeps_the_others_updated(things):
     things.put("a", {"f0": 1, "f1": 2})
     things.drop_index("f0_1")
     things.update("a", {"f0": 2, "f1": 3})

@@ -24,14 +24,14 @@ def jobs(db):
 
 
 def has_lists(jobs):
-    """Whether the queue's index counts with lists; then its order is not the one asked for."""
+    """Return whether the queue index is multikey, in which case it cannot provide the sort."""
     info = jobs.indexes[0]
     assert (jobs.explain(*QUEUE, limit=1)["order"] == "sort") == info.multikey
     return info.multikey
 
 
 @pytest.mark.needs("atomic", "unique_indexes")
-def test_a_refused_document_leaves_no_mark(db, jobs):
+def test_rejected_document_does_not_make_the_index_multikey(db, jobs):
     listed = {"state": "new", "priority": [1, 2]}
     assert jobs.find_one_and_update(QUEUE[0], {"seen": True}, QUEUE[1])["priority"] == 6
     with pytest.raises(DuplicateKeyError):
@@ -52,7 +52,7 @@ def test_a_refused_document_leaves_no_mark(db, jobs):
 
 @pytest.mark.needs("unique_indexes")
 @pytest.mark.parametrize("how", ["delete", "scalar", "same key", "other path", "expires"])
-def test_the_last_list_takes_its_mark_with_it(how, jobs):
+def test_removing_the_last_list_clears_multikey(how, jobs):
     for id in "a", "b":
         jobs.put(
             id,
@@ -80,7 +80,7 @@ def test_the_last_list_takes_its_mark_with_it(how, jobs):
     assert has_lists(jobs)
 
 
-def test_documents_are_found_whatever_comes_and_goes(store):
+def test_queries_stay_correct_as_lists_are_added_and_removed(store):
     db = store.open()
     jobs = db.create_collection("jobs")
     jobs.create_index(["state", "-priority"])
@@ -109,7 +109,7 @@ def test_documents_are_found_whatever_comes_and_goes(store):
         assert jobs.count({"state": "new", "priority": {"$gte": 2}}) == len(wanted)
 
 
-def test_what_is_there_when_a_database_is_opened(durable):
+def test_multikey_state_survives_reopening(durable):
     db = durable.open()
     jobs = db.create_collection("jobs")
     jobs.put("a", {"tags": ["x", "y"]})
@@ -122,7 +122,7 @@ def test_what_is_there_when_a_database_is_opened(durable):
 
 
 @pytest.mark.needs("single_node")
-def test_a_write_that_is_taken_back_brings_its_list_back(durable):
+def test_rolled_back_write_restores_multikey_state(durable):
     db = durable.open(sync_writes=True)
     jobs = db.create_collection("jobs")
     jobs.create_index("tags")

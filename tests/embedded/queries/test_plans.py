@@ -29,7 +29,7 @@ def ns(found):
     return [document["n"] for document in found]
 
 
-def test_without_an_index_it_scans(jobs):
+def test_query_without_an_index_scans(jobs):
     plan = jobs.explain({"n": 3})
     assert (plan["plan"], plan["index"], plan["returned"]) == ("scan", [], 1)
     assert plan["documents_examined"] == 400
@@ -66,7 +66,7 @@ def test_equality_range_and_order_by_one_compound_index(jobs):
     assert ns(jobs.find({"state": "waiting"}, sort=["-priority", "n"], limit=2)) == [6, 20]
 
 
-def test_the_cheapest_of_several_indexes(jobs):
+def test_cheapest_index_is_chosen(jobs):
     jobs.create_index("state")
     name = jobs.create_index("n")
     plan = jobs.explain({"state": "waiting", "n": {"$in": [1, 2, 3]}})
@@ -74,10 +74,10 @@ def test_the_cheapest_of_several_indexes(jobs):
     assert {tuple(each["index"]) for each in plan["candidates"]} >= {(), ("state_1",), ("n_1",)}
     assert min(plan["candidates"], key=lambda each: each["cost"])["index"] == [name]
     jobs.put_many((f"m{i}", {"state": "waiting"}) for i in range(2000))
-    assert jobs.explain({"state": "waiting"})["plan"] == "scan"  # most of many: dearer by index
+    assert jobs.explain({"state": "waiting"})["plan"] == "scan"  # cheaper, as most match
 
 
-def test_alternatives_by_a_union_of_indexes(jobs):
+def test_or_uses_a_union_of_indexes(jobs):
     jobs.create_index("n")
     jobs.create_index(["priority", "n"])
     query = {"$or": [{"n": {"$lt": 4}}, {"priority": 3, "n": {"$gt": 390}}, {"n": 3}]}
@@ -89,14 +89,14 @@ def test_alternatives_by_a_union_of_indexes(jobs):
     assert jobs.explain({"$or": [{"n": 3}, {"state": "waiting"}]})["plan"] == "scan"
 
 
-def test_a_beginning_of_strings_is_a_range(jobs):
+def test_regex_prefix_uses_an_index_range(jobs):
     jobs.create_index("name")
     jobs.put_many((f"k{i}", {"name": f"{i:03}x"}) for i in range(300))
     plan = jobs.explain({"name": {"$regex": "^02"}})
     assert (plan["plan"], plan["returned"], plan["keys_examined"]) == ("index", 10, 10)
 
 
-def test_a_partial_index_is_used_only_where_it_has_all_that_can_match(jobs):
+def test_partial_index_is_used_only_if_it_has_all_matches(jobs):
     where = {"state": "waiting"}
     jobs.create_index("-priority", where=where, name="w")
     assert jobs.explain(where, sort="-priority", limit=5)["index"] == ["w"]
@@ -109,7 +109,7 @@ def test_a_partial_index_is_used_only_where_it_has_all_that_can_match(jobs):
         assert len(found) == 200
 
 
-def test_a_count_that_ranges_tell_is_no_scan_though_all_match(jobs, monkeypatch):
+def test_covered_count_does_not_scan_even_if_all_match(jobs, monkeypatch):
     jobs.create_index("kind")
     jobs.update_where({}, {"kind": 1})
     monkeypatch.setattr(DirectCollection, "_count_filter", None)
@@ -131,7 +131,7 @@ def plans(monkeypatch):
 
 
 @pytest.mark.needs("atomic", "single_node")
-def test_plans_are_kept_though_conditions_are_left_and_other_indexes_fit(jobs, plans):
+def test_plan_is_cached_despite_residual_filter_and_other_indexes(jobs, plans):
     jobs.create_index(["state", "priority"])
     jobs.create_index("n")
     jobs.create_index("priority")
@@ -153,9 +153,11 @@ def test_plans_are_kept_though_conditions_are_left_and_other_indexes_fit(jobs, p
 
 
 @pytest.mark.needs("internals")
-def test_a_plan_is_kept_for_each_shape(jobs, plans):
-    """More shapes than there are hashes, of the same values, each met with other str objects. Of one hash four are
-    kept: where there are more, each has left when its turn comes again.
+def test_plan_is_cached_for_each_query_shape(jobs, plans):
+    """There are more shapes than hash values, and each lookup uses new str objects.
+
+    The cache keeps four plans per hash value. Where more shapes collide, each is evicted before its
+    next use.
     """
     jobs.create_index("n")
     names = [f"x{i}" for i in range(300)]
@@ -169,7 +171,7 @@ def test_a_plan_is_kept_for_each_shape(jobs, plans):
     assert len(plans) == 300 + sum(count for count in alike.values() if count > 4)
 
 
-def test_the_shape_of_a_query_may_be_too_large(jobs, plans):
+def test_oversized_query_shape_is_not_cached(jobs, plans):
     jobs.create_index("n")
     for count, kept in ((250, True), (257, False)):
         wide = {"n": 7, "priority": {"$in": list(range(count - 1))}}
@@ -181,7 +183,7 @@ def test_the_shape_of_a_query_may_be_too_large(jobs, plans):
         plans.clear()
 
 
-def test_a_partial_index_limited_to_a_range_is_kept_for_values_in_it(plans):
+def test_partial_index_plan_is_reused_for_values_in_its_range(plans):
     with velocity.open() as db:
         c = db.create_collection("c")
         c.create_index("label", where={"label": {"$gt": ""}})
@@ -192,24 +194,24 @@ def test_a_partial_index_limited_to_a_range_is_kept_for_values_in_it(plans):
         assert len(plans) == 1
         for label in ("", 3, 4, True):  # not in the index
             assert len(c.find({"label": label})) == (0 if label in (4, True) else 1)
-        assert len(plans) == 2  # of so few documents all may be looked at, whatever the value
+        assert len(plans) == 2  # with so few documents, one scan plan suits every value
 
 
-def test_a_kept_plan_is_given_up_where_it_looks_at_too_much(plans):
+def test_cached_plan_is_replaced_when_it_examines_too_much(plans):
     with velocity.open() as db:
         c = db.create_collection("c")
         c.create_index("a")
         c.create_index("b")
         c.put_many((f"{n}", {"a": 0, "b": n}) for n in range(20_000))
         c.put_many((f"{n}", {"a": n, "b": 0}) for n in range(20_000, 40_000))
-        # By the other index each of these would look at up to 20,000 documents.
+        # With the other index, each of these would examine up to 20,000 documents.
         asked = [(0, 15_000), (0, 16_000), (35_000, 0), (36_000, 0), (0, 17_000)]
         found = [c.find({"a": a, "b": b}).documents for a, b in asked]
         assert [[each.id for each in ids] for ids in found] == [[f"{a or b}"] for a, b in asked]
         assert plans == [{"a": a, "b": b} for a, b in (asked[0], asked[2], asked[4])]
 
 
-def test_what_is_on_disk_is_all_found_by_small_slices(tmp_path):
+def test_cold_documents_are_all_found_in_small_slices(tmp_path):
     with velocity.open(tmp_path / "d", storage_mode="persistent", cache_size=1) as db:
         c = db.create_collection("c")
         c.create_index("k")
@@ -225,8 +227,8 @@ def test_ids_in_a_filter_are_looked_up(jobs):
     assert (plan["plan"], plan["order"], plan["documents_examined"]) == ("id", "index", 10)
 
 
-def test_few_documents_are_found_by_an_index_too(users):
-    """Its plan is kept, and making one takes longer than reading them all."""
+def test_small_collection_also_uses_an_index(users):
+    """An index plan can be cached, and planning takes longer than reading all documents."""
     users.create_index("s")
     users.put_many((f"u{n}", {"s": "abc"[n % 3]}) for n in range(9))
     plan = users.explain({"s": "a"})

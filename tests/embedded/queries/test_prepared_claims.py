@@ -1,4 +1,4 @@
-"""PreparedClaim: find_one_and_update that is asked again and again."""
+"""PreparedClaim: a find_one_and_update that is prepared once and run repeatedly."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ORDER = ["-priority", "n"]
 
 @pytest.fixture(params=[None, "state", "partial", "merged"])
 def jobs(db, request):
-    """With no index, with one, with a partial one, and with one of which ranges are merged."""
+    """Return jobs with no index, a plain one, a partial one, or one with merged ranges."""
     jobs = db.create_collection("jobs")
     jobs.put_many(
         (f"j{i}", {"state": "waiting", "pool": i % 3, "priority": i % 5, "n": i}) for i in range(60)
@@ -57,7 +57,7 @@ def test_claims_in_order_until_none_is_left(jobs):
     assert claim.take(("w",)).id == "new"
 
 
-def test_plans_come_and_go(jobs):
+def test_claims_stay_in_order_while_indexes_change(jobs):
     claim = claim_of(jobs)
     for number in range(12):
         assert claim.take(("w",))["n"] == 4 + 5 * number
@@ -69,7 +69,7 @@ def test_plans_come_and_go(jobs):
     assert [claim.take(("w",)).id for _ in range(2)] == ["list", "j3"]
 
 
-def test_many_workers_never_get_the_same(jobs):
+def test_concurrent_workers_never_claim_the_same_document(jobs):
     claim, taken = claim_of(jobs), []
 
     def work(number):
@@ -85,7 +85,7 @@ def test_many_workers_never_get_the_same(jobs):
     assert len(taken) == 60
 
 
-def test_expired_documents_are_passed_over(jobs):
+def test_expired_documents_are_skipped(jobs):
     claim = claim_of(jobs)
     assert [claim.take(("w",))["n"] for _ in range(2)] == [4, 9]
     jobs.put("soon", {"state": "waiting", "pool": 0, "priority": 9, "n": 0}, ttl=1e-9)
@@ -93,7 +93,7 @@ def test_expired_documents_are_passed_over(jobs):
 
 
 @pytest.mark.parametrize("bad", [object(), "\ud800", 2**64])
-def test_what_cannot_be_stored_changes_nothing(jobs, bad):
+def test_unsupported_value_changes_nothing(jobs, bad):
     claim = claim_of(jobs)
     for _ in range(2):
         with pytest.raises((SchemaError, QueryError)):
@@ -102,7 +102,7 @@ def test_what_cannot_be_stored_changes_nothing(jobs, bad):
     assert jobs.count({"state": "running"}) == 2
 
 
-def test_a_schema_is_kept(db):
+def test_schema_is_enforced(db):
     schema = Schema("s").add_field("state", FieldType.STRING).add_field("worker", FieldType.STRING)
     c = db.create_collection("c", schema)
     c.create_index(["state", "priority", "n"])
@@ -114,16 +114,16 @@ def test_a_schema_is_kept(db):
         assert claim.take(("w",))["worker"] == "w"
 
 
-def test_wrong_use(jobs):
+def test_invalid_arguments_are_rejected(jobs):
     for values in ((), ("a", "b")):
-        with pytest.raises(TypeError, match="1 values"):
+        with pytest.raises(TypeError, match="expected 1 values"):
             claim_of(jobs).take(values)
     for wrong in ({"$set": {"a": 1}}, {"worker": 1}, {"since": 1}):
-        with pytest.raises(QueryError, match="each of them once"):
+        with pytest.raises(QueryError, match="must set each field once"):
             claim_of(jobs, **wrong)
 
 
-def test_a_dropped_collection(db, jobs):
+def test_claim_raises_after_the_collection_is_gone(db, jobs):
     claim = claim_of(jobs)
     claim.take(("w",))
     claim.take(("w",))
@@ -133,7 +133,7 @@ def test_a_dropped_collection(db, jobs):
 
 
 @pytest.mark.parametrize("indexed", [["state", "pool", "n"], ["state", "n"], ["pool", "n"]])
-def test_a_filter_for_as_long_as_there_are_no_lists(db, indexed):
+def test_listless_filter_applies_until_a_list_is_stored(db, indexed):
     jobs = db.create_collection("jobs")
     jobs.create_index(indexed)
     jobs.put_many((f"j{i}", {"state": "waiting", "pool": None, "n": i}) for i in range(9))
@@ -153,11 +153,11 @@ def test_a_filter_for_as_long_as_there_are_no_lists(db, indexed):
     assert claim.take(()) is None
 
 
-def test_the_first_must_have_the_values_of_only(jobs):
-    """Else nothing is changed, and no later document is taken in its place."""
+def test_only_claims_the_first_match_if_it_has_the_given_values(jobs):
+    """Otherwise nothing is changed, and no later document is claimed instead."""
     where = {**WAITING, "pool": {"$in": [0, 1, 2]}}
     claim = PreparedClaim(jobs, where, ORDER, {"state": "running"}, only={"pool": 1})
-    jobs.find_one(where, ORDER)  # so that a plan can be kept where there is an index
+    jobs.find_one(where, ORDER)  # caches a plan if there is an index
     claimed = 0
     for n in sorted(range(60), key=lambda n: (-(n % 5), n)):
         taken = claim.take(())

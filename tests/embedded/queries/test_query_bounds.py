@@ -1,4 +1,4 @@
-"""What the planner takes from a filter as ranges of an index never loses or adds a document."""
+"""The index ranges that the planner derives from a filter never lose or add a document."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ VALUES = [
 
 @pytest.fixture(params=["v", "-v"])
 def filled(request, monkeypatch):
-    """An index before any scan."""
+    """Return a function that fills a collection whose index is always preferred to a scan."""
     monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)
     monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_SEEK", 0)
 
@@ -65,7 +65,7 @@ def filled(request, monkeypatch):
 
 @pytest.mark.parametrize("pattern", PATTERNS)
 @pytest.mark.parametrize("options", [None, "i"])
-def test_patterns(filled, pattern, options):
+def test_regex_ranges_match_python(filled, pattern, options):
     c = filled(WORDS)
     spec = {"v": {"$regex": pattern} | ({"$options": options} if options else {})}
     compiled = re.compile(pattern, re.IGNORECASE if options else 0)
@@ -86,7 +86,7 @@ def test_several_conditions_on_a_field(filled, condition, lists):
 
 
 def test_null_and_lists_with_nothing_at_the_path(monkeypatch):
-    """Seen once: the index has such a list under null, and the filter does not match it."""
+    """The index stores such a list under null, but the filter does not match it."""
     monkeypatch.setattr("velocity.py.embedded.planner.plan.COST_FETCH", 0)
     values = {
         "empty": [],
@@ -98,7 +98,7 @@ def test_null_and_lists_with_nothing_at_the_path(monkeypatch):
     c = velocity.open().create_collection("c")
     c.put_many((id, {"a": value}) for id, value in values.items())
     c.create_index("a.x")
-    for value in (1, 1, None, None):  # also by the plan that the value before has left
+    for value in (1, 1, None, None):  # also uses the plan cached for the previous value
         for spec in ({"a.x": value}, {"a.x": {"$in": [value, 7]}}):
             wanted = sorted(each.id for each in c.scan() if matches(each.fields, spec))
             assert sorted(each.id for each in c.find(spec, limit=5)) == wanted

@@ -1,4 +1,4 @@
-"""Two indexes for one query: documents that have an entry in both."""
+"""Index intersection: a query uses two indexes, and reads the documents that are in both."""
 
 import random
 
@@ -40,7 +40,7 @@ def collection(documents):
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_what_both_indexes_have_is_found(collection, documents, name):
+def test_intersection_finds_exactly_the_matches(collection, documents, name):
     filter, matches = CASES[name]
     wanted = sorted(id for id, fields in documents.items() if matches(fields))
     plan = collection.explain(filter)

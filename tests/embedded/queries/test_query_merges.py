@@ -1,4 +1,4 @@
-"""Ranges of one index read side by side: where explain says so, what they give, when they are not used."""
+"""Merging several ranges of one index in sort order: plans, results, and when it is not used."""
 
 from __future__ import annotations
 
@@ -60,12 +60,12 @@ def ids(found):
         ({**FILTER, "time": {"$in": [3, 4, 5]}}, SORT, 12),
         ({**FILTER, "pool": {"$in": ["me", "me"]}}, SORT, 2),
         ({**FILTER, "pool": {"$in": []}}, SORT, 0),
-        ({**FILTER, "pool": "me", "place": ""}, SORT, 0),  # one range, as ever
-        (FILTER, ["pool", "place", "time"], 0),  # in order one after the other
+        ({**FILTER, "pool": "me", "place": ""}, SORT, 0),  # a single range
+        (FILTER, ["pool", "place", "time"], 0),  # the ranges are already in order
         (FILTER, ["place", "time"], 4),
     ],
 )
-def test_ranges_are_merged_for_an_order_behind_them(jobs, query, sort, merged):
+def test_ranges_are_merged_to_sort_by_later_index_fields(jobs, query, sort, merged):
     jobs.create_index(INDEX)
     plan = jobs.explain(query, sort=sort, limit=10)
     assert (plan["plan"], plan["order"], plan["merged"]) == ("index", "index", merged)
@@ -78,7 +78,7 @@ def test_ranges_are_merged_for_an_order_behind_them(jobs, query, sort, merged):
 @pytest.mark.parametrize(
     ("query", "sort"),
     [
-        (FILTER, "seq"),  # the time lies between
+        (FILTER, "seq"),  # time precedes seq in the index
         (FILTER, ["time", "-seq"]),  # neither forwards nor backwards
         ({**FILTER, "pool": {"$gt": ""}}, SORT),
         ({"colony": "c", "place": {"$in": ["", "berlin"]}}, SORT),  # any pool
@@ -92,10 +92,10 @@ def test_ranges_are_not_merged(jobs, query, sort):
     plan = jobs.explain(query, sort=sort, limit=10)
     assert plan["merged"] == 0
     assert plan["order"] == "sort"
-    assert "sorted afterwards" in plan["why"] or plan["plan"] == "scan"
+    assert "sorted in memory" in plan["why"] or plan["plan"] == "scan"
 
 
-def test_the_most_ranges(jobs):
+def test_maximum_number_of_ranges_is_merged(jobs):
     jobs.create_index(INDEX)
     query = {**FILTER, "pool": {"$in": [None, *(f"{n}" for n in range(31))]}}
     for _ in range(2):
@@ -105,11 +105,11 @@ def test_the_most_ranges(jobs):
         assert {document.get("pool") for document in found} == {None}
 
 
-def test_by_cost(jobs):
+def test_merge_or_sort_is_chosen_by_cost(jobs):
     jobs.create_index(["place", "time"])
     jobs.put_many((f"k{n}", {"place": n % 1200, "time": n, "odd": n % 2}) for n in range(12_000))
     query = {"place": {"$in": list(range(60))}, "odd": 1}
-    # 10 in each of 60 ranges: to look all these up for every slice costs more than to sort what matches.
+    # 60 ranges of 10 entries: seeking in each for every slice costs more than sorting the matches.
     plan = jobs.explain(query, sort="time")
     assert (plan["plan"], plan["order"], plan["merged"], plan["returned"]) == (
         "index",
@@ -128,7 +128,7 @@ def test_by_cost(jobs):
     assert [d["time"] for d in jobs.find(query, sort="time", limit=5)] == [1, 3, 5, 7, 9]
 
 
-def test_what_is_no_condition_of_the_index_is_checked(jobs):
+def test_conditions_outside_the_index_are_checked(jobs):
     jobs.create_index(INDEX)
     query = {**FILTER, "seq": {"$mod": [5, 0]}}
     plan = jobs.explain(query, sort=SORT, limit=10)
@@ -140,7 +140,7 @@ def test_what_is_no_condition_of_the_index_is_checked(jobs):
     )
 
 
-def test_a_partial_index(jobs):
+def test_ranges_of_a_partial_index_are_merged(jobs):
     jobs.create_index(INDEX[1:], where={"colony": "c"})
     jobs.put("other", {**jobs["j0000"].fields, "colony": "d", "time": -1})
     for _ in range(3):
@@ -154,7 +154,7 @@ def wanted_of(jobs, colony):
     return [id for id in wanted(jobs) if jobs[id]["colony"] == colony]
 
 
-# --- what they give
+# --- results
 
 
 @pytest.mark.parametrize("reverse", [False, True])
@@ -175,7 +175,7 @@ def test_all_slices_offsets_and_limits(jobs, reverse):
     assert jobs.count(FILTER) == len(right)
 
 
-def test_ties_across_ranges_all_come(db):
+def test_ties_across_ranges_are_all_returned(db):
     c = db.create_collection("c")
     c.create_index(["k", "t"])
     c.put_many((f"d{n:04}", {"k": n % 20, "t": 1}) for n in range(2000))
@@ -185,7 +185,7 @@ def test_ties_across_ranges_all_come(db):
         assert c.explain({"k": {"$in": [0, 1, 3]}}, sort=sort)["merged"] == 3
 
 
-def test_a_later_slice_begins_in_no_gap_between_ranges(db):
+def test_later_slice_does_not_start_between_ranges(db):
     c = db.create_collection("c")
     c.create_index(["k", "t", "n"])
     c.put_many((f"d{n:04}", {"k": n % 2, "t": n // 2 % 20, "n": n}) for n in range(12_000))
@@ -198,8 +198,8 @@ def test_a_later_slice_begins_in_no_gap_between_ranges(db):
         assert [d["n"] for d in c.find(query, sort=sort, limit=1000)] == found[:1000]
 
 
-def test_many_documents_of_many_ranges_come_once(db):
-    """Each has an entry in each of 64 ranges, so that many more entries than a slice has are read for few."""
+def test_document_in_many_ranges_is_returned_once(db):
+    """Each document is in all 64 ranges, so a slice reads many entries for few documents."""
     c = db.create_collection("c")
     c.create_index(["tags", "n"])
     tags = list(range(64))
@@ -224,7 +224,7 @@ def test_a_value_longer_than_any_key(jobs):
             ]
 
 
-def test_kept_for_the_shape_with_as_many_values(jobs):
+def test_cached_plan_is_correct_for_other_values(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):
         for pools in (
@@ -254,7 +254,7 @@ def test_kept_for_the_shape_with_as_many_values(jobs):
                     assert (one and one.id) == (right[0].id if right else None)
 
 
-def test_values_that_no_document_can_hold(jobs):
+def test_unsupported_values_raise_query_error(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):
         jobs.find_one(FILTER, sort=SORT)
@@ -265,7 +265,7 @@ def test_values_that_no_document_can_hold(jobs):
             jobs.find_one({**FILTER, "pool": {"$in": 5}}, sort=SORT)
 
 
-def test_more_ranges_than_the_plan_kept_for_another_number_of_values(jobs):
+def test_cached_plan_with_a_different_number_of_values(jobs):
     jobs.create_index(INDEX)
     for count in (2, 33, 2, 33):
         query = {**FILTER, "pool": {"$in": [None] * count}}
@@ -276,13 +276,13 @@ def test_more_ranges_than_the_plan_kept_for_another_number_of_values(jobs):
 
 
 @pytest.mark.needs("atomic")
-def test_claims_come_in_order(jobs):
+def test_claims_follow_the_sort_order(jobs):
     jobs.create_index(INDEX)
     right = wanted(jobs)
     claim = {"$set": {"colony": "done"}}
     assert [jobs.find_one_and_update(FILTER, claim, sort=SORT).id for _ in right] == right
     assert jobs.find_one_and_update(FILTER, claim, sort=SORT) is None
-    back = {"colony": "c"}  # in the index, and moved in the order by the claim itself
+    back = {"colony": "c"}  # the claims below move a document within the index
     jobs.update_where({"colony": "done"}, back)
     assert jobs.find_one_and_update(FILTER, {"$set": {"time": 1000}}, sort=SORT).id == right[0]
     assert (
@@ -292,7 +292,7 @@ def test_claims_come_in_order(jobs):
     assert jobs.find_one_and_update(FILTER, claim, sort=SORT).id == right[1]
 
 
-def test_writes_of_all_that_match(jobs):
+def test_update_where_and_delete_where_affect_all_matches(jobs):
     jobs.create_index(INDEX)
     count = jobs.count(FILTER)
     assert (
@@ -315,7 +315,7 @@ def tagged(db):
 
 
 @pytest.mark.parametrize("reopened", [False, True])
-def test_an_order_holds_beside_a_field_of_lists(tmp_path, reopened):
+def test_index_provides_the_sort_after_a_multikey_field(tmp_path, reopened):
     with velocity.open(tmp_path / "d") as db:
         c = db.create_collection("c")
         c.create_index(["tags", "p", "n"])
@@ -352,7 +352,7 @@ def check_lists(c):
     )
 
 
-def test_both_bounds_of_a_field_of_lists_are_not_one_range(tagged):
+def test_two_bounds_on_a_multikey_field_are_not_one_range(tagged):
     tagged.create_index(["n", "tags"])
     query = {"n": 7, "tags": {"$gt": 4, "$lt": 9}}  # 9 is above, 1 and 4 below
     assert ids(tagged.find(query)) == ["d007"]
@@ -366,7 +366,7 @@ def test_both_bounds_of_a_field_of_lists_are_not_one_range(tagged):
 
 
 @pytest.mark.needs("atomic")
-def test_kept_plans_end_when_lists_come_to_the_order(jobs):
+def test_cached_plan_is_dropped_when_a_sort_field_becomes_multikey(jobs):
     jobs.create_index(INDEX)
     right = wanted(jobs)
     for _ in range(2):
@@ -382,7 +382,7 @@ def test_kept_plans_end_when_lists_come_to_the_order(jobs):
 
 
 @pytest.mark.needs("atomic")
-def test_lists_that_come_in_front_of_the_order_come_once(jobs):
+def test_list_in_a_field_before_the_sort_is_returned_once(jobs):
     jobs.create_index(INDEX)
     for _ in range(2):
         jobs.find_one(FILTER, sort=SORT)

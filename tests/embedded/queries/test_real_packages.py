@@ -1,6 +1,6 @@
-"""Debian's package index: questions that its users have, answered as plain Python over it does.
+"""Typical queries on Debian's package index, compared with plain Python.
 
-The index is made by a seed; where apt-cache has one, the questions are asked of that, too.
+The index is generated from a seed. If apt-cache has a real one, the queries also run on that.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def packages(request, index, tmp_path_factory):
 
 
 def common(values, rank=0):
-    """One that many have: an answer with something in it, whatever the index."""
+    """Return a frequent value, so that the result is not empty for any package index."""
     return Counter(values).most_common(rank + 1)[rank][0]
 
 
@@ -110,7 +110,7 @@ def test_ten_largest_in_a_section(index, packages, rank):
 
 
 @pytest.mark.parametrize("rank", [0, 20])
-def test_what_depends_on_a_package(index, packages, rank):
+def test_reverse_dependencies(index, packages, rank):
     needed = common((r["name"] for fields in index.values() for r in fields["depends"]), rank)
     wanted = {
         id for id, fields in index.items() if needed in {r["name"] for r in fields["depends"]}
@@ -120,7 +120,7 @@ def test_what_depends_on_a_package(index, packages, rank):
     plan = packages.explain({"depends.name": needed}, limit=10)
     assert plan["index"] == ["depends.name_1"] and plan["documents_examined"] == 10
     assert packages.count({"depends.name": needed}) == len(wanted)
-    # One that is named with a bound: both conditions in one and the same relation.
+    # A versioned dependency: both conditions must hold for the same list element.
     bound = {"depends": {"$elemMatch": {"name": needed, "op": ">="}}}
     wanted = {
         id
@@ -150,7 +150,7 @@ def test_versions_by_prefix(index, packages):
     plan = packages.explain(query)
     assert plan["index"] == ["version_1"]
     assert plan["keys_examined"] == plan["returned"] == len(wanted) < len(index) / 4
-    # With a class behind the prefix, the range is that of the prefix, and the filter decides.
+    # A character class after the prefix uses the same range, and the filter checks the rest.
     wanted = {id for id in wanted if index[id]["version"][3:4].isdigit()}
     query = {"version": {"$regex": query["version"]["$regex"] + "[0-9]"}}
     assert {each.id for each in packages.find(query)} == wanted

@@ -16,7 +16,7 @@ from support.waiting import DEADLINE
 from velocity import ConfigError
 
 
-def test_without_the_package_the_error_says_what_to_install():
+def test_missing_package_error_names_the_extra():
     code = (
         "import sys; sys.modules['tantivy'] = None\n"
         "import velocity; from support.searching import declare\n"
@@ -37,8 +37,8 @@ def test_without_the_package_the_error_says_what_to_install():
 
 
 @pytest.mark.needs("search", "single_node")
-def test_a_search_that_finds_no_room_for_its_index(persistent):
-    """It says so, and the next one makes the index."""
+def test_search_recovers_after_a_full_disk(persistent):
+    """The search raises, and the next one builds the index."""
     notes = declare(persistent.open().create_collection("notes"))
     notes.put_many((f"n{n}", {"title": "fox"}) for n in range(2000))
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)

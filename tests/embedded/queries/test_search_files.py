@@ -1,4 +1,7 @@
-"""The index on disk: kept across restarts and kill -9, made anew when it is missing, damaged or behind."""
+"""The search index on disk survives restarts and SIGKILL.
+
+It is rebuilt if it is missing, corrupt or too far behind.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ def fill(db, count=200):
 
 @pytest.fixture
 def builds(monkeypatch):
-    """How often an index was made from all documents."""
+    """Return a list that grows with each full build of an index."""
     made = []
     build = SearchIndex._build
 
@@ -43,7 +46,7 @@ def directory(store):
     return path
 
 
-def test_it_is_kept_and_follows(builds, durable):
+def test_index_persists_and_applies_later_writes(builds, durable):
     articles = fill(durable.open())
     assert len(found(articles, "word7", limit=100)) == 20
     articles.put("late", {"title": "word7"})
@@ -55,7 +58,7 @@ def test_it_is_kept_and_follows(builds, durable):
     assert len(builds) == 1
 
 
-def test_the_database_may_be_verified_and_other_files_are_its_own(durable):
+def test_verify_accepts_search_index_files(durable):
     db = durable.open()
     fill(db)
     db["articles"].search("word1")
@@ -84,7 +87,7 @@ def damage(path, how):
 @pytest.mark.parametrize(
     "how", ["missing", "no state", "state", "meta", "no meta", "term", "idx", "pos", "store"]
 )
-def test_one_that_is_damaged_is_made_anew(how, builds, persistent):
+def test_corrupt_index_is_rebuilt(how, builds, persistent):
     articles = fill(persistent.open())
     articles.search("word7")
     persistent.close()
@@ -97,7 +100,7 @@ def test_one_that_is_damaged_is_made_anew(how, builds, persistent):
     assert len(builds) == 2
 
 
-def test_files_that_go_while_it_is_open(builds, persistent):
+def test_search_survives_deletion_of_its_files(builds, persistent):
     articles = fill(persistent.open())
     articles.search("word7")
     shutil.rmtree(directory(persistent))
@@ -105,7 +108,7 @@ def test_files_that_go_while_it_is_open(builds, persistent):
     assert len(found(articles, "word7", limit=100)) == 21
 
 
-def test_history_that_was_compacted_away(builds, durable):
+def test_index_is_rebuilt_after_its_history_is_compacted(builds, durable):
     articles = fill(durable.open())
     articles.search("word7")
     db = durable.reopen()
@@ -118,7 +121,7 @@ def test_history_that_was_compacted_away(builds, durable):
     assert len(builds) == 2
 
 
-def test_memory_only_that_falls_behind(builds):
+def test_memory_only_index_is_rebuilt_after_falling_behind(builds):
     with velocity.open() as db:
         articles = fill(db)
         articles.search("word7")
@@ -129,14 +132,14 @@ def test_memory_only_that_falls_behind(builds):
         assert len(builds) == 2
 
 
-def test_a_dropped_collections_files_go(persistent):
+def test_drop_collection_removes_the_index_files(persistent):
     db = persistent.open()
     fill(db).search("word7")
     db.drop_collection("articles")
     assert list((persistent.path / "search").iterdir()) == []
 
 
-def test_left_overs_of_dropped_collections_go(persistent):
+def test_leftover_index_files_are_removed(persistent):
     db = persistent.open()
     articles = fill(db)
     (persistent.path / "search" / "999").mkdir(parents=True)
@@ -144,8 +147,8 @@ def test_left_overs_of_dropped_collections_go(persistent):
     assert directory(persistent).name.split("-")[0] == str(articles._number)
 
 
-def test_a_log_that_cannot_be_synced(persistent, builds):
-    """The index is not kept with what the log may not have."""
+def test_index_is_rebuilt_after_a_failed_log_sync(persistent, builds):
+    """The index is not saved with changes that the log may have lost."""
     db = persistent.open()
     articles = fill(db)
     articles.search("word7")
@@ -158,8 +161,8 @@ def test_a_log_that_cannot_be_synced(persistent, builds):
     assert len(builds) == 2
 
 
-def test_killed_between_any_two_steps(durable):
-    """The child puts documents and searches for each; what it acknowledged was found, and is found after kill -9."""
+def test_index_matches_the_documents_after_kills(durable):
+    """The child writes and searches documents. Acknowledged ones are found after SIGKILL."""
     settings = durable.settings()
     acknowledged = 0
     for _ in range(5):
@@ -173,7 +176,7 @@ def test_killed_between_any_two_steps(durable):
 
 
 @pytest.mark.slow
-def test_threads(store):
+def test_concurrent_writes_and_searches(store):
     articles = fill(store.open())
 
     def work(number):
@@ -189,8 +192,8 @@ def test_threads(store):
     assert len(found(articles, "thread*", limit=1000)) == 4 * 40
 
 
-def test_the_path_leads_to_another_database(persistent):
-    """Each index stays in its own database, whatever the path leads to."""
+def test_index_stays_with_its_renamed_database(persistent):
+    """Each index stays with its own database, even if the path now refers to another."""
     old = persistent.open()
     olds = fill(old)
     assert len(found(olds, "word7", limit=100)) == 20
@@ -212,7 +215,7 @@ def test_the_path_leads_to_another_database(persistent):
         assert len(found(old["articles"], "word7", limit=100)) == 22
 
 
-def test_a_removed_database_is_still_searched(persistent):
+def test_search_works_after_the_directory_is_deleted(persistent):
     db = persistent.open()
     articles = fill(db)
     articles.search("word7")

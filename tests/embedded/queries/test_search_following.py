@@ -1,4 +1,4 @@
-"""Search in a process that only reads: it begins with the owner's index, and adds what is written since."""
+"""Search in a read-only process starts from the owner's index and applies later writes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def owner(tmp_path):
 
 @pytest.fixture
 def left(tmp_path, monkeypatch):
-    """Where processes that only read have their files."""
+    """Return the directory where read-only processes keep their index files."""
     (tmp_path / "memory").mkdir()
     monkeypatch.setattr(follower, "MEMORY", str(tmp_path / "memory"))
     return tmp_path / "memory"
@@ -40,13 +40,13 @@ def left(tmp_path, monkeypatch):
 
 @pytest.fixture
 def builds(monkeypatch):
-    """How often an index was made from all documents."""
+    """Return a list that grows with each full build of an index."""
     made, build = [], SearchIndex._build
     monkeypatch.setattr(SearchIndex, "_build", lambda self: (made.append(self), build(self)))
     return made
 
 
-def test_it_begins_with_the_owners_index(owner, left, builds, tmp_path):
+def test_reader_starts_from_the_owners_index(owner, left, builds, tmp_path):
     owner.do(
         'articles.delete("a7"); articles.put("late", {"title": "word7"})'
     )  # the index has not seen these
@@ -72,7 +72,7 @@ def test_it_begins_with_the_owners_index(owner, left, builds, tmp_path):
     assert not list(left.iterdir())
 
 
-def test_results_are_the_owners(owner, left, tmp_path):
+def test_results_match_the_owners(owner, left, tmp_path):
     owner.do('scores = [(hit.id, hit.score) for hit in articles.search("word3 word4", limit=30)]')
     with velocity.open(tmp_path / "data", read_only=True) as reader:
         hits = [(hit.id, hit.score) for hit in reader["articles"].search("word3 word4", limit=30)]
@@ -80,7 +80,7 @@ def test_results_are_the_owners(owner, left, tmp_path):
 
 
 @pytest.mark.parametrize("damaged", ["STATE", "meta.json", "*.idx", "nothing can be written"])
-def test_it_is_made_anew_where_that_cannot_be_used(
+def test_index_is_rebuilt_if_the_owners_is_unusable(
     owner, left, builds, tmp_path, damaged, monkeypatch
 ):
     (index,) = (tmp_path / "data/search").iterdir()
@@ -96,7 +96,7 @@ def test_it_is_made_anew_where_that_cannot_be_used(
         assert len(builds) == 1
 
 
-def test_what_a_killed_process_has_left_goes(owner, left, tmp_path):
+def test_files_of_a_killed_reader_are_removed(owner, left, tmp_path):
     with Owner(tmp_path / "data", read_only=True) as reader:
         reader.do(
             f"from velocity.py.embedded.search import follower; follower.MEMORY = {str(left)!r}"

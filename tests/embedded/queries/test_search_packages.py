@@ -1,4 +1,4 @@
-"""Words in the descriptions of Debian's package index, as plain Python finds them."""
+"""Full-text search in Debian's package descriptions, compared with plain Python."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ def packages(index, tmp_path_factory):
 
 
 def words(text):
-    """As docs/guides/full-text-search.md has them: runs of letters and digits, without case and accents."""
+    """Split text as documented: sequences of letters and digits, without case or accents.
+
+    See docs/guides/full-text-search.md.
+    """
     plain = unicodedata.normalize("NFKD", text.casefold())
     plain = "".join(sign for sign in plain if not unicodedata.combining(sign))
     return re.findall(r"[^\W_]+", plain)
@@ -53,8 +56,8 @@ def test_single_words(descriptions, packages):
         assert ids(packages, word) == {id for id, each in descriptions.items() if word in each}
 
 
-def test_words_together(descriptions, packages):
-    """Two that stand one after the other somewhere: both of them, either, and as a phrase."""
+def test_word_pairs(descriptions, packages):
+    """Search for two adjacent words: both, either, as a phrase, and one without the other."""
     pairs = Counter(
         pair
         for each in descriptions.values()
@@ -71,7 +74,7 @@ def test_words_together(descriptions, packages):
         assert ids(packages, f"+{first} -{second}") == with_first - with_second
 
 
-def test_beginnings_of_words(descriptions, packages):
+def test_word_prefixes(descriptions, packages):
     for start in ("comp", "astr"):
         wanted = {id for id, each in descriptions.items() if any(w.startswith(start) for w in each)}
         assert wanted and ids(packages, f"{start}*") == wanted

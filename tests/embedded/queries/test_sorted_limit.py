@@ -59,7 +59,7 @@ NEWEST = {
 
 @pytest.mark.parametrize("more", [{}, {"state": "open"}], ids=["one condition", "two"])
 @pytest.mark.parametrize("call", NEWEST)
-def test_frequent_and_rare_values_in_turn(shop, orders, call, more):
+def test_alternating_frequent_and_rare_values(shop, orders, call, more):
     for turn in range(4):
         for customer, most in ("big", 250), (f"c{turn}", 2 * RARE):
             filter = {"customer": customer, **more}

@@ -1,4 +1,4 @@
-"""Documents keep their addresses when the log is compacted, whatever lies between and however large they are."""
+"""Documents keep their log addresses across compaction, whatever their sizes and the gaps."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ SIZES = [*range(0, 300, 7), *range(3900, 4300, 31), 8192, 65_500, 65_536, 1_000_
 
 
 def cold(directory, **more):
-    """Opened with so small a cache that documents are read from disk."""
+    """Open with a cache so small that documents are read from disk."""
     return velocity.open(directory, storage_mode="persistent", cache_size=0.1, **more)
 
 
-@pytest.mark.parametrize("noise", [False, True], ids=["packs well", "does not pack"])
+@pytest.mark.parametrize("noise", [False, True], ids=["compressible", "incompressible"])
 def test_documents_of_all_sizes_are_found_after_compaction(persistent, noise, tmp_path):
     chance = random.Random(1)
     persistent.open().close()
@@ -29,11 +29,13 @@ def test_documents_of_all_sizes_are_found_after_compaction(persistent, noise, tm
         expected = {}
         for n, size in enumerate(chance.sample(SIZES, len(SIZES))):
             data = chance.randbytes(size) if noise else bytes([n % 251]) * size
-            users.put(f"u{n}", {"n": -1, "data": data[: size // 2]})  # replaced: a hole
+            users.put(
+                f"u{n}", {"n": -1, "data": data[: size // 2]}
+            )  # replaced below, leaving a gap
             expected[f"u{n}"] = (2, {"n": n, "data": data})
             users.put(f"u{n}", expected[f"u{n}"][1])
         users.create_index("n")
-        for _ in range(2):  # what was compacted is compacted again
+        for _ in range(2):  # the second pass compacts the output of the first
             db.compact()
             assert contents(users) == expected
             assert users.find({"n": {"$gte": 0}}).total == len(expected)
@@ -51,8 +53,8 @@ def test_documents_of_all_sizes_are_found_after_compaction(persistent, noise, tm
             )
 
 
-def test_a_hole_larger_than_an_operation_can_tell(persistent, tmp_path):
-    """Each opening begins a segment, whose addresses are for 16 MiB."""
+def test_address_gap_larger_than_one_operation_can_encode(persistent, tmp_path):
+    """Each open starts a segment, which reserves 16 MiB of addresses."""
     with persistent.open() as db:
         db.create_collection("users").put("first", {"n": 0})
     for n in range(12):

@@ -1,4 +1,7 @@
-"""The cache of hybrid and persistent: all is readable, memory is bounded, a scan does not flush it."""
+"""The cache of the hybrid and persistent modes.
+
+All data is readable, memory is bounded, and a scan does not evict the hot set.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,7 @@ def test_data_far_larger_than_the_cache(bounded):
         assert [doc["n"] for doc in users.scan()] == list(range(COUNT))
         assert [doc["n"] for doc in users.get_many(f"u{n:06}" for n in order)] == order
         assert users.count({"n": 17}) == 1
-        # The cache, a slot and a small block per cold document, and what regions leave unused.
+        # The cache, a slot and a small block per cold document, and unused space in slab regions.
         assert db.stats().memory_usage < empty + 1 * MEGABYTE + COUNT * 60 + 8 * MEGABYTE
         db = bounded.reopen()
         users = db["users"]
@@ -45,7 +48,7 @@ def test_data_far_larger_than_the_cache(bounded):
 
 
 @pytest.mark.needs("atomic")
-def test_cold_documents_take_every_verb(bounded):
+def test_cold_documents_support_every_operation(bounded):
     users = bounded.open(cache_size=1).create_collection("users")
     fill(users)
     assert users.update("u000001", {"x": 1}) == 2
@@ -142,7 +145,7 @@ def test_the_smallest_cache(bounded):
 
 
 @pytest.mark.needs("no_outbox")
-def test_what_is_written_again_stays(bounded):
+def test_rewritten_documents_stay_cached(bounded):
     db = bounded.open(cache_size=4)
     users = db.create_collection("users")
     hot = [f"hot{n}" for n in range(100)]
@@ -154,7 +157,7 @@ def test_what_is_written_again_stays(bounded):
 
 
 @pytest.mark.needs("no_outbox")
-def test_what_was_deleted_takes_no_room(bounded):
+def test_deleted_documents_use_no_cache(bounded):
     db = bounded.open(cache_size=10)
     users = db.create_collection("users")
     users.put_many((f"kept{n}", {"n": n}) for n in range(1000))
@@ -168,13 +171,13 @@ def test_what_was_deleted_takes_no_room(bounded):
 
 @pytest.fixture
 def one_hash():
-    """Engines know no bit of a hash; to be asked for before the database is."""
+    """Make all ids collide. Request this fixture before the database."""
     hash_mask_set(0)
     yield
     hash_mask_set((1 << 64) - 1)
 
 
-def test_documents_of_one_hash_leave_one_by_one(one_hash, bounded):
+def test_colliding_documents_are_evicted_individually(one_hash, bounded):
     users = bounded.open(cache_size=0.02).create_collection("users")
     model = {}
     for n in range(1500):

@@ -1,4 +1,4 @@
-"""The cache keeps what is read again: never behind LRU, and close to S3-FIFO, at the same number of bytes."""
+"""The cache's hit ratio is better than LRU's and close to S3-FIFO's at the same size in bytes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ COUNT, SIZE, SHARE = 10_000, 1_900, 0.1
 
 
 @pytest.mark.parametrize("trace", ["zipf", "zipf and scans"])
-def test_beside_simulated_policies(trace):
+def test_hit_ratio_compared_with_simulated_policies(trace):
     keys = Zipf(COUNT).take(60_000) if trace == "zipf" else mixed(COUNT, 60_000)
     found = engine_ratio(keys, COUNT, SIZE, SHARE)
     capacity = int(COUNT * SHARE)
@@ -20,12 +20,12 @@ def test_beside_simulated_policies(trace):
     assert found > hit_ratio(S3Fifo(capacity), keys) - 0.015
 
 
-def test_new_documents_find_room_beside_those_that_were_read_much():
+def test_cache_adapts_to_a_moving_hot_set():
     keys = moving(COUNT, 40_000)
     assert (
         engine_ratio(keys, COUNT, SIZE, SHARE) > hit_ratio(S3Fifo(int(COUNT * SHARE)), keys) + 0.05
     )
 
 
-def test_a_part_of_a_loop_that_is_longer_than_the_cache_stays():
+def test_part_of_a_loop_larger_than_the_cache_stays_cached():
     assert engine_ratio(loop(COUNT, 40_000, SHARE), COUNT, SIZE, SHARE) > 0.5

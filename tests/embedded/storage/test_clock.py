@@ -1,7 +1,8 @@
-"""A clock that was ahead: what was written then stays, later writes get the right time again."""
+"""After the clock was ahead, stored timestamps remain and later writes get the correct time."""
 
 from __future__ import annotations
 
+import re
 from datetime import datetime, timedelta, timezone
 
 import pytest
@@ -28,18 +29,18 @@ def is_right(document):
 
 
 @pytest.mark.parametrize("mode", ["memory-first", "persistent", "hybrid"])
-def test_a_session_in_the_future(mode, tmp_path, clock):
+def test_timestamps_recover_after_a_session_in_the_future(mode, tmp_path, clock):
     clock(YEARS)
     with velocity.open(tmp_path, storage_mode=mode) as db:
         users = db.create_collection("users")
         users.put_many((f"u{n}", {"n": n}) for n in range(10))
         users.delete("u9")
-        db.compact()  # leaves files that were cleaned in the future
+        db.compact()  # leaves segments with a future cleaned timestamp
     clock(0)
     with velocity.open(tmp_path, storage_mode=mode) as db:
         users = db["users"]
         assert users["u0"].modified > now() + timedelta(days=3000)  # as it was stored
-        assert "which is to come: the clock was ahead" in db.health().checks["clock"]
+        assert re.search("timestamps in the future.*clock was ahead", db.health().checks["clock"])
         assert db.health().ok
         before = users["u1"].modified
         users.put("u1", {"n": 11})
@@ -51,17 +52,17 @@ def test_a_session_in_the_future(mode, tmp_path, clock):
         assert users["u1"].modified < users["new"].modified
         users.delete("u2")
         db.compact()
-    with velocity.open(tmp_path, storage_mode=mode) as db:  # no tombstone went too early
+    with velocity.open(tmp_path, storage_mode=mode) as db:  # no tombstone was dropped early
         db.compact()
         db["users"].put("newer", {})
         assert is_right(db["users"]["newer"])
     with velocity.open(tmp_path, storage_mode=mode) as db:
-        assert "the clock was ahead" in db.health().checks["clock"]
+        assert "clock was ahead" in db.health().checks["clock"]
         assert sorted(db["users"]) == ["new", "newer", "u0", "u1", *(f"u{n}" for n in range(3, 9))]
 
 
 @pytest.mark.parametrize("mode", ["memory-only", "memory-first"])
-def test_it_is_set_right_while_the_database_is_open(mode, tmp_path, clock):
+def test_clock_corrected_while_the_database_is_open(mode, tmp_path, clock):
     with velocity.open(None if mode == "memory-only" else tmp_path, storage_mode=mode) as db:
         users = db.create_collection("users")
         clock(3600)
@@ -73,7 +74,7 @@ def test_it_is_set_right_while_the_database_is_open(mode, tmp_path, clock):
         assert db.health().checks["clock"] != "ok"
 
 
-def test_a_transaction_across_the_step_sees_the_change(clock):
+def test_transaction_detects_a_conflict_across_a_clock_change(clock):
     with velocity.open() as db:
         users = db.create_collection("users")
         clock(3600)
@@ -86,7 +87,7 @@ def test_a_transaction_across_the_step_sees_the_change(clock):
 
 
 @pytest.mark.parametrize("behind", [0.5, 60 * 365 * 86400])
-def test_small_steps_and_a_clock_that_lost_its_time_keep_the_order(behind, clock):
+def test_small_step_back_or_clock_reset_keeps_timestamps_ordered(behind, clock):
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {})
@@ -96,7 +97,7 @@ def test_small_steps_and_a_clock_that_lost_its_time_keep_the_order(behind, clock
         assert db.health().checks["clock"] == "ok" or behind > 1
 
 
-def test_a_right_clock_has_nothing_to_say(tmp_path):
+def test_correct_clock_is_healthy(tmp_path):
     with velocity.open(tmp_path) as db:
         db.create_collection("users").put("a", {})
         assert db.health().checks["clock"] == "ok"

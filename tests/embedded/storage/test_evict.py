@@ -1,4 +1,4 @@
-"""evict=True: a database that is a cache. What is used least goes, and no write is refused."""
+"""evict=True makes the database a cache: it evicts the least used documents to accept writes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def fill(collection, count, size=100, prefix="k"):
         collection.put(f"{prefix}{n}", {"n": n, "data": bytes(size)})
 
 
-def test_it_takes_more_than_it_holds(db):
+def test_writes_beyond_max_memory_evict_old_documents(db):
     cache = db.create_collection("cache")
     fill(cache, 60_000)
     assert 10_000 < len(cache) < 40_000
@@ -57,7 +57,7 @@ def test_a_full_cache_evicts_for_other_allocations(call, db, tmp_path):
     assert db.stats().memory_usage <= MEMORY
 
 
-def test_what_is_read_stays(db):
+def test_frequently_read_documents_are_not_evicted(db):
     cache = db.create_collection("cache")
     hot = [f"hot{n}" for n in range(500)]
     cache.put_many((id, {"hot": True}) for id in hot)
@@ -67,16 +67,18 @@ def test_what_is_read_stays(db):
     assert "0-0" not in cache
 
 
-def test_documents_of_other_sizes_find_room(db):
+def test_memory_is_reused_for_other_document_sizes(db):
     cache = db.create_collection("cache")
     for size in (50, 5_000, 200, 300_000, 20):
         fill(cache, 3 * MEMORY // (size + 200), size, f"{size}-")
-        stored = sum(size + 100 for id in cache if id.startswith(f"{size}-"))  # what is read stays
+        stored = sum(
+            size + 100 for id in cache if id.startswith(f"{size}-")
+        )  # reads prevent eviction
         assert stored > MEMORY / 2, size
         assert db.stats().memory_usage <= MEMORY
 
 
-def test_indexes_forget_what_went(db):
+def test_evicted_documents_leave_the_indexes(db):
     cache = db.create_collection("cache")
     cache.create_index("n")
     feed = cache.watch()
@@ -99,7 +101,7 @@ def test_an_index_is_built_in_a_full_cache(db):
     assert cache.count({"n": {"$gte": 0}}) == len(cache)
 
 
-def test_what_is_larger_than_half_is_refused_and_costs_nothing(db):
+def test_oversized_write_is_rejected_without_evicting(db):
     cache = db.create_collection("cache")
     fill(cache, 1000)
     with pytest.raises(MemoryLimitError, match="half"):
@@ -111,7 +113,7 @@ def test_what_is_larger_than_half_is_refused_and_costs_nothing(db):
     assert len(cache["large"]["data"]) == MEMORY // 3
 
 
-def test_stats_tell_hits_from_misses(db):
+def test_stats_count_hits_and_misses(db):
     cache = db.create_collection("cache")
     cache.put_many((str(n), {}) for n in range(10))
     for n in range(20):
@@ -122,7 +124,7 @@ def test_stats_tell_hits_from_misses(db):
     assert stats.cache_hit_ratio == 0.5
 
 
-def test_threads_share_it(db):
+def test_concurrent_use_stays_within_max_memory(db):
     cache = db.create_collection("cache")
     cache.create_index("n")
 
@@ -154,13 +156,13 @@ def test_threads_share_it(db):
 @pytest.mark.parametrize(
     ("settings", "cause"),
     [
-        ({"max_memory": "64MB", "data_dir": "data"}, "must not get lost"),
-        ({"data_dir": "data", "storage_mode": "hybrid"}, "must not get lost"),
+        ({"max_memory": "64MB", "data_dir": "data"}, "requires an in-memory database"),
+        ({"data_dir": "data", "storage_mode": "hybrid"}, "requires an in-memory database"),
         ({}, "max_memory"),
         ({"max_memory": "64MB", "evict": "yes"}, "True or False"),
     ],
 )
-def test_settings_that_make_no_cache(tmp_path, monkeypatch, settings, cause):
+def test_invalid_cache_settings_are_rejected(tmp_path, monkeypatch, settings, cause):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(ConfigError, match=cause):
         velocity.open(**{"evict": True, **settings})
@@ -168,7 +170,7 @@ def test_settings_that_make_no_cache(tmp_path, monkeypatch, settings, cause):
 
 
 @pytest.mark.parametrize("indexed", [False, True])
-def test_a_few_documents_do_not_keep_the_memory_of_their_size(indexed):
+def test_few_survivors_do_not_pin_the_memory_of_their_size_class(indexed):
     with velocity.open(max_memory="2MB", evict=True) as db:
         cache, read = db.create_collection("cache"), {}
         if indexed:

@@ -1,4 +1,4 @@
-"""The tree of ids behind ordered scans: its memory, and how it is built and rebuilt."""
+"""The id tree that ordered scans use: its memory, and how it is built and rebuilt."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ def ids_of(users):
 
 
 def begin(db, count=1000):
-    """A collection whose ids are kept in order."""
+    """Return a collection whose id tree is built."""
     users = db.create_collection("users")
     users.put_many((f"u{n:05}", {"n": n}) for n in range(count))
     assert len(ids_of(users)) == count
     return users
 
 
-def test_dropping_gives_the_memory_of_the_ids_back(db):
+def test_drop_frees_the_id_tree(db):
     users = begin(db, 20_000)
     assert db.stats().extra["index_memory"] > 20_000 * 5
     assert db.stats().extra["index_memory"] < 20_000 * 40
@@ -38,7 +38,7 @@ def test_dropping_gives_the_memory_of_the_ids_back(db):
 
 
 @pytest.mark.needs("single_node")
-def test_the_ids_are_built_again_after_a_failed_sync(durable):
+def test_id_tree_is_rebuilt_after_a_failed_sync(durable):
     db = durable.open(sync_writes=True)
     users = begin(db, 300)
     with fault("sync", errno.EIO):
@@ -52,8 +52,8 @@ def test_the_ids_are_built_again_after_a_failed_sync(durable):
     durable.close()
 
 
-def test_at_the_memory_limit_scans_go_on(tmp_path):
-    """There is no room for the tree, or it takes what is left; a refused write leaves no id."""
+def test_scans_work_at_the_memory_limit(tmp_path):
+    """The tree does not fit, or takes the remaining memory. A rejected write leaves no id."""
     store = Store("memory-only", tmp_path / "data")
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
@@ -79,14 +79,14 @@ def test_at_the_memory_limit_scans_go_on(tmp_path):
 
 
 def without_ids(store):
-    """The database once its runs have lost the ids, so that a scan has to build the tree."""
+    """Reopen the database with no ids in its runs, so that a scan must build the tree."""
     store.close()
     Store("memory-first", store.path).open(max_memory=2**30).close()
     return store.open(cache_size=1)
 
 
 @pytest.mark.needs("single_node")
-def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded):
+def test_documents_deleted_during_the_build_stay_deleted(bounded):
     db = bounded.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:04}", {"data": bytes(2000)}) for n in range(1500))
@@ -96,7 +96,7 @@ def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded)
     def watch(point, path, to, done, sys_errno):
         nonlocal reads
         reads += point == "read" and not done and path.endswith(".seg")
-        if reads == 2:  # one piece of the log was read, with documents that are deleted now
+        if reads == 2:  # delete documents of the log chunk that was just read
             reads += 1
             thread = threading.Thread(target=users.delete_many, args=[ids])
             thread.start()
@@ -112,7 +112,7 @@ def test_what_is_deleted_while_the_builder_reads_the_disk_stays_deleted(bounded)
 
 
 @pytest.mark.needs("directory")
-def test_building_leaves_the_cache_as_it_is(bounded):
+def test_build_does_not_evict_cached_documents(bounded):
     db = bounded.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:05}", {"n": n, "data": bytes(500)}) for n in range(10_000))

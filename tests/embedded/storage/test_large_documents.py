@@ -1,4 +1,4 @@
-"""Documents of megabytes: read without a copy, and yet snapshots."""
+"""Documents of several megabytes are read without a copy, but still behave as snapshots."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ def large(seed: int, size: int) -> dict[str, object]:
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize("size", cases(SIZES, large_writes=[9_000_000]))
-def test_a_document_stays_as_it_was_read(db, users, size):
+def test_document_is_unchanged_by_later_writes(db, users, size):
     users.put("a", large(1, size))
     read = [users["a"], users.get("a"), users.get_many(["a"])[0], next(users.scan())]
     result = users.compare_and_swap("a", {"n": 1}, {"n": 9})
-    for seed in range(2, 8):  # whatever memory it had is wanted again
+    for seed in range(2, 8):  # would reuse the old memory if it had been freed
         users.put("a", large(seed, size))
         users.put("b", large(seed, size))
     users.delete("a")
@@ -38,7 +38,7 @@ def test_a_document_stays_as_it_was_read(db, users, size):
 
 
 @pytest.mark.parametrize("drop", [False, True])
-def test_it_outlives_its_collection_and_its_database(store, drop):
+def test_document_outlives_its_collection_and_database(store, drop):
     db = store.open()
     users = db.create_collection("users")
     users.put("a", large(3, 2_000_000))
@@ -51,7 +51,7 @@ def test_it_outlives_its_collection_and_its_database(store, drop):
     assert document.fields == large(3, 2_000_000)
 
 
-def test_memory_that_a_document_held_is_counted_until_it_is_replaced():
+def test_referenced_document_is_counted_only_until_it_is_replaced():
     with velocity.open() as db:
         users = db.create_collection("users")
         empty = db.stats().memory_usage
@@ -64,7 +64,7 @@ def test_memory_that_a_document_held_is_counted_until_it_is_replaced():
         assert db.stats().memory_usage < empty + 1_000_000
 
 
-def test_readers_beside_a_writer_see_whole_documents(users):
+def test_concurrent_readers_see_complete_documents(users):
     users.put("a", large(0, 600_000))
     stop = threading.Event()
     wrong = []

@@ -8,7 +8,7 @@ from support.store import contents
 from support.waiting import eventually
 
 
-def test_dropping_gives_memory_back(db):
+def test_drop_frees_memory(db):
     before = db.stats().memory_usage
     db.create_collection("big").put_many((f"u{n}", {"text": "x" * 500}) for n in range(8000))
     grown = db.stats().memory_usage
@@ -29,13 +29,13 @@ def test_many_small_collections(durable):
 
 
 @pytest.mark.needs("large_writes")
-def test_memory_and_counts_come_back(db):
+def test_expiry_frees_memory_and_updates_counts(db):
     users = db.create_collection("users")
     users.insert("kept", {"n": 1})
     before = db.stats().memory_usage
     users.put_many(((f"u{n}", {"text": "x" * 400}) for n in range(20_000)), ttl=0.3)
     eventually(lambda: db.stats().documents == 1)
     eventually(lambda: db.stats().extra["record_memory"] < 100_000)
-    # The journal of runs has 8 MiB at most.
+    # The write buffer takes at most 8 MiB.
     eventually(lambda: db.stats().memory_usage < before + 9_000_000)
     assert contents(users) == {"kept": (1, {"n": 1})}

@@ -1,4 +1,7 @@
-"""max_memory: a write past it is refused and changes nothing; reads go on; deletes make room."""
+"""A write beyond max_memory is rejected and changes nothing.
+
+Reads continue, and deletes free memory.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +21,18 @@ def mode(request):
 
 
 def fill(users, size=1000):
-    """Put documents until the limit; how many there are."""
+    """Insert documents until the limit is reached. Return their number."""
     for n in range(LIMIT // size * 2):
         try:
             users.insert(f"u{n:06}", {"n": n, "data": bytes(size)})
         except MemoryLimitError:
             return n
-    pytest.fail("the limit was never met")
+    pytest.fail("the limit was never reached")
     return None
 
 
 @pytest.mark.parametrize("size", [100, 1000, 50_000])
-def test_the_limit_is_met_and_held(size, store):
+def test_memory_usage_stays_within_the_limit(size, store):
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     count = fill(users, size)
@@ -39,7 +42,7 @@ def test_the_limit_is_met_and_held(size, store):
     assert count * size > LIMIT / 4  # most of it is documents
 
 
-def test_nothing_is_changed_by_a_refused_write(store):
+def test_rejected_write_changes_nothing(store):
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     count = fill(users)
@@ -70,7 +73,7 @@ def test_nothing_is_changed_by_a_refused_write(store):
     assert all(doc["n"] == n for n, doc in enumerate(users.scan()))
 
 
-def test_deletes_make_room(store):
+def test_deletes_free_memory(store):
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     for _ in range(3):
@@ -82,7 +85,7 @@ def test_deletes_make_room(store):
 
 
 @pytest.mark.parametrize("mode", ["memory-only", "memory-first"])
-def test_memory_of_large_documents_goes_back_soon_after_they_do(mode, tmp_path):
+def test_memory_of_deleted_large_documents_is_freed_promptly(mode, tmp_path):
     with velocity.open(None if mode == "memory-only" else tmp_path, storage_mode=mode) as db:
         db.create_collection("small").put("a", {}, ttl=3600)
         large = db.create_collection("large")
@@ -96,7 +99,7 @@ def test_memory_of_large_documents_goes_back_soon_after_they_do(mode, tmp_path):
         eventually(lambda: db.stats().memory_usage < before + 1_000_000)
 
 
-def test_deleting_one_makes_room_for_one(store):
+def test_each_delete_frees_memory_for_one_insert(store):
     users = store.open(max_memory=LIMIT).create_collection("users")
     count = fill(users)
     for n in range(100):
@@ -105,7 +108,7 @@ def test_deleting_one_makes_room_for_one(store):
     assert len(users) == count
 
 
-def test_updates_of_the_same_size_go_on_for_ever(store):
+def test_same_size_updates_never_reach_the_limit(store):
     users = store.open(max_memory=LIMIT).create_collection("users")
     users.put_many((f"u{n}", {"data": bytes(1000)}) for n in range(10_000))
     for turn in range(5):
@@ -131,7 +134,7 @@ def test_no_limit_by_default():
         assert db.stats().memory_usage > 50_000_000
 
 
-def test_reads_go_on_at_the_limit(store):
+def test_reads_continue_at_the_limit(store):
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")
     fill(users)

@@ -1,4 +1,4 @@
-"""Nothing per document is a Python object."""
+"""Stored documents use no Python objects, and calls leak none."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ COUNT = 200_000
 
 
 @pytest.mark.needs("large_writes", "no_outbox")
-def test_documents_are_no_python_objects(store):
+def test_stored_documents_allocate_no_python_objects(store):
     db = store.open()
     users = db.create_collection("users")
     users.put_many((f"warm{n}", {"n": n, "text": "warm"}) for n in range(100))
@@ -31,7 +31,7 @@ def test_documents_are_no_python_objects(store):
 
 
 @pytest.mark.needs("atomic", "single_node")
-def test_reads_and_writes_leave_nothing_behind(store):
+def test_reads_and_writes_do_not_leak(store):
     db = store.open()
     users = db.create_collection("users")
 
@@ -67,7 +67,7 @@ def test_reads_and_writes_leave_nothing_behind(store):
 
 
 @pytest.mark.needs("single_node")
-def test_documents_give_their_memory_back(store):
+def test_released_documents_free_their_memory(store):
     users = store.open().create_collection("users")
     users.insert("a", {"data": "x" * 100_000})
     gc.collect()
@@ -78,7 +78,7 @@ def test_documents_give_their_memory_back(store):
     eventually(lambda: gc.collect() >= 0 and sys.getallocatedblocks() - before < 200)
 
 
-def test_opening_and_closing_leaves_nothing_behind(store):
+def test_open_and_close_do_not_leak(store):
     def work():
         db = store.open()
         users = db.create_collection("users", if_not_exists=True)

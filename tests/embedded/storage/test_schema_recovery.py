@@ -25,7 +25,7 @@ def more(schema, name, kind, **settings):
 
 
 @pytest.mark.needs("single_node")
-def test_a_store_that_fails_changes_nothing(persistent):
+def test_failed_evolve_changes_nothing(persistent):
     db = persistent.open()
     people = db.create_collection("people", OLD)
     people.put("a", {"name": "x"})
@@ -40,7 +40,7 @@ def test_a_store_that_fails_changes_nothing(persistent):
 
 
 @pytest.mark.needs("internals")
-def test_reopening(durable):
+def test_evolved_schema_survives_reopening(durable):
     db = durable.open()
     people = db.create_collection("people", OLD)
     people.put("a", {"name": "x"})
@@ -52,8 +52,8 @@ def test_reopening(durable):
 
 
 @pytest.mark.needs("internals")
-def test_filling_is_finished_when_opened_again(durable):
-    """A crash between the schema's change and the last document that was filled."""
+def test_backfill_is_finished_at_the_next_open(durable):
+    """Simulate a crash after the schema change, before all defaults are backfilled."""
     db = durable.open()
     people = db.create_collection("people", OLD)
     people.put_many((f"p{n}", {"name": "x"}) for n in range(2000))

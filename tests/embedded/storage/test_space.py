@@ -1,4 +1,4 @@
-"""Space comes back by itself: files follow what lives, without a call."""
+"""Disk space is reclaimed automatically, so disk usage tracks the live data."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ COUNT = 40_000
 
 
 def disk(directory):
-    """Bytes of blocks, what was allocated ahead included."""
+    """Return the allocated bytes, including preallocated space."""
     total = 0
     for path in directory.iterdir():
         try:
             total += path.stat().st_blocks * 512
-        except FileNotFoundError:  # compaction is quicker
+        except FileNotFoundError:  # compaction removed it first
             continue
     return total
 
@@ -29,7 +29,7 @@ def fields(n, revision):
 
 
 @pytest.mark.parametrize("order", ["in order", "at random"])
-def test_files_follow_what_lives(durable, order):
+def test_disk_usage_tracks_live_data(durable, order):
     db = durable.open(flush_interval=0.01)
     users = db.create_collection("users")
     chance = random.Random(order)
@@ -50,7 +50,7 @@ def test_files_follow_what_lives(durable, order):
     assert len(db["users"]) == COUNT // 10
 
 
-def test_an_empty_database_takes_next_to_nothing(durable):
+def test_empty_database_uses_almost_no_space(durable):
     with durable.open() as db:
         assert disk(durable.path) <= 16_384
         db.create_collection("users")

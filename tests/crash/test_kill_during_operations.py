@@ -1,4 +1,4 @@
-"""SIGKILL in the moments that are special: creating and dropping collections, opening, opening again."""
+"""SIGKILL during special operations: creating and dropping collections, opening and recovery."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from support.processes.children import spawn
 from support.store import Store, contents
 
 
-def test_creating_and_dropping_collections(durable):
+def test_create_and_drop_collection_survive_a_kill(durable):
     """Create and drop are durable when they return, in every mode."""
     chance = random.Random(f"catalog {durable.mode}")
     start = 0
@@ -43,11 +43,11 @@ def test_creating_and_dropping_collections(durable):
                     assert found
         durable.close()
         durable.verify()
-        start = (last + 1) // 2  # a drop that was not acknowledged is made again
+        start = (last + 1) // 2  # repeat a drop that was not acknowledged
 
 
 def crashed_directory(store, steps):
-    """A directory as a crash leaves it, with this many steps of the history in it; nothing was closed."""
+    """Return a history of `steps` steps, and a crash image of the database that ran it."""
     history = History("recovery")
     db = store.open()
     for name in history.models:
@@ -62,8 +62,8 @@ def crashed_directory(store, steps):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("compact", [False, True], ids=["", "compacting"])
-def test_killed_while_opening(durable, compact):
-    """Recovery that is killed at any moment leaves a directory that recovery can take up."""
+def test_kill_during_recovery_loses_nothing(durable, compact):
+    """Recovery can be killed at any moment and run again."""
     history, directory = crashed_directory(durable, 3000)
     store = Store(durable.mode, directory)
     began = time.monotonic()
@@ -73,9 +73,7 @@ def test_killed_while_opening(durable, compact):
     for _ in range(5):
         child = spawn("reopen", json.dumps(store.settings()), "1000")
         child.read_ack()
-        time.sleep(
-            chance.random() * took * 3
-        )  # the random moment: anywhere in an opening or a closing
+        time.sleep(chance.random() * took * 3)  # a random moment during open or close
         child.kill()
     with store.open() as db:
         assert {name: contents(db[name]) for name in db.list_collections()} == history.contents()
@@ -88,8 +86,8 @@ def test_killed_while_opening(durable, compact):
     store.verify()
 
 
-def test_left_over_files_are_cleared(durable):
-    """Files of an interrupted compaction or replacement are not taken for data."""
+def test_leftover_temporary_files_are_ignored(durable):
+    """Files of an interrupted compaction or replacement are not mistaken for data."""
     history, directory = crashed_directory(durable, 300)
     durable.close()
     (directory / "MANIFEST.tmp").write_bytes(b"half a manifest")
@@ -100,8 +98,8 @@ def test_left_over_files_are_cleared(durable):
     store.verify()
 
 
-def test_images_while_writing(durable):
-    """What the files hold at any moment, copied while the database runs, is a state of its history."""
+def test_copy_of_a_running_database_has_all_flushed_writes(durable):
+    """A copy of the files of a running database is a state of its history."""
     history = History("images")
     db = durable.open()
     for name in history.models:

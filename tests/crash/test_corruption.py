@@ -1,4 +1,6 @@
-"""Damage in synced data: CorruptionError that says where, and never a wrong value."""
+"""Corruption of synced data raises a CorruptionError with its location, and never returns a wrong
+value.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ STEPS = 150
 
 @pytest.fixture(params=["closed", "closed after compaction", "crashed"])
 def sound(request, durable):
-    """(mode, a directory, its contents)."""
+    """Return (storage mode, an intact data directory, its contents)."""
     history = History("damage")
     db = durable.open()
     for name in history.models:
@@ -34,12 +36,12 @@ def sound(request, durable):
 
 
 def outcome(mode, directory, expected):
-    """ "refused", "read errors" or "sound"; an AssertionError when anything wrong is served."""
+    """Return "refused", "read errors" or "sound". Fail if a read returns wrong data."""
     store = Store(mode, directory)
     try:
         db = store.open()
     except CorruptionError as error:
-        check_place(error, directory)
+        check_location(error, directory)
         return "refused"
     errors = 0
     with db:
@@ -48,21 +50,21 @@ def outcome(mode, directory, expected):
             try:
                 assert set(db[name]) == documents.keys()
             except CorruptionError as error:
-                check_place(error, directory)
+                check_location(error, directory)
                 errors += 1
             for id, (version, fields) in documents.items():
                 try:
                     doc = db[name].get(id)
                     assert (doc.version, doc.fields) == (version, fields)
                 except CorruptionError as error:
-                    check_place(error, directory)
+                    check_location(error, directory)
                     errors += 1
             if not errors:
                 assert contents(db[name]) == documents
     return "read errors" if errors else "sound"
 
 
-def check_place(error, directory):
+def check_location(error, directory):
     assert str(directory) in error.path
     assert isinstance(error.offset, int)
     assert error.path in str(error)
@@ -76,18 +78,18 @@ def damaged(sound, damage):
     try:
         report = velocity.verify(copy)
     except CorruptionError as error:
-        check_place(error, copy)
+        check_location(error, copy)
     image(copy, copy.parent / "opened")
     result = outcome(mode, copy.parent / "opened", expected)
     return result, report is not None and report.ok, report
 
 
-def test_sound(sound):
+def test_intact_directory_verifies_and_opens(sound):
     assert damaged(sound, lambda copy: None)[:2] == ("sound", True)
 
 
 def test_bit_flips_in_segments(sound):
-    """verify notices every flip in what is stored. Opening refuses, or reading does, or the bit was in a dead record."""
+    """verify detects every flip. Open fails, a read fails, or the bit was in a dead record."""
     chance = random.Random("flips")
     results = []
     for segment in segments(sound[1]):
@@ -103,7 +105,7 @@ def test_bit_flips_in_segments(sound):
 
 
 def test_bit_flips_in_segment_headers(sound):
-    """A header says what its segment is; the unused rest of it and an old watermark mean nothing."""
+    """The fields that identify a segment are checked. Padding and an old watermark are not."""
     for segment in segments(sound[1]):
         for place in range(128):
             result, intact, _ = damaged(
@@ -122,12 +124,12 @@ def test_bit_flips_in_runs_and_the_manifest(sound):
             result, _, _ = damaged(
                 sound, lambda copy, path=path, place=place: flip(copy / path.name, place, 3)
             )
-            refuses = path.name == "MANIFEST" and place not in range(32, 64)  # its slots
+            refuses = path.name == "MANIFEST" and place not in range(32, 64)  # the watermark slots
             assert result == ("refused" if refuses else "sound")
 
 
-def test_frames_tell_what_was_synced_when_the_watermarks_do_not(durable):
-    """The watermark of the last sync may not be on disk: later frames say that earlier ones were."""
+def test_later_frames_reveal_corruption_without_watermarks(durable):
+    """The last watermark may not be on disk, but later frames prove that earlier ones are."""
     db = durable.open(flush_interval=3600)
     users = db.create_collection("users")
     for n in range(60):
@@ -140,14 +142,14 @@ def test_frames_tell_what_was_synced_when_the_watermarks_do_not(durable):
     stored = len(newest.read_bytes().rstrip(b"\0"))
     whole = {"users": contents(users)}
     assert outcome(durable.mode, image(directory, directory.parent / "copy"), whole) == "sound"
-    for part in (10, 5, 3):  # in the frames before the last flush but one
+    for part in (10, 5, 3):  # in the frames before the second-to-last flush
         copy = image(directory, directory.parent / "copy")
         flip(copy / newest.name, stored // part, 4)
         assert outcome(durable.mode, copy, whole) == "refused"
 
 
-def test_segments_cut_short(sound):
-    """A part of the synced log is missing."""
+def test_truncated_segment_is_detected(sound):
+    """Part of the synced log is missing."""
     for segment in segments(sound[1]):
         data = segment.read_bytes().rstrip(b"\0")
         for size in (0, 64, 127, len(data) // 3, len(data) * 2 // 3, len(data) - 16):
@@ -160,7 +162,7 @@ def test_segments_cut_short(sound):
             assert not intact
 
 
-def test_a_zeroed_block(sound):
+def test_zeroed_block_is_detected(sound):
     for segment in segments(sound[1]):
         data = segment.read_bytes().rstrip(b"\0")
         if len(data) < 2000:
@@ -173,16 +175,16 @@ def test_a_zeroed_block(sound):
         assert not intact
 
 
-def test_a_missing_segment(sound):
+def test_missing_segment_prevents_open(sound):
     for segment in segments(sound[1]):
         if segment.stat().st_size <= 4096 and not any(segment.read_bytes()[128:]):
-            continue  # nothing was in it
+            continue  # an empty segment
         result, intact, _ = damaged(sound, lambda copy, s=segment: (copy / s.name).unlink())
         assert result == "refused", segment.name
         assert not intact
 
 
-def test_missing_runs_are_no_loss(sound):
+def test_missing_runs_lose_no_data(sound):
     def remove(copy):
         for path in [*copy.glob("*.run"), *copy.glob("RUNS")]:
             path.unlink()
@@ -190,8 +192,8 @@ def test_missing_runs_are_no_loss(sound):
     assert damaged(sound, remove)[:2] == ("sound", True)
 
 
-def test_segments_of_another_database(sound, tmp_path):
-    """A file from elsewhere under the right name is not read as ours."""
+def test_segment_of_another_database_is_detected(sound, tmp_path):
+    """A foreign file with the expected name is not accepted as a segment."""
     other = Store("persistent", tmp_path / "other" / "data")
     db = other.open()
     db.create_collection("one").put_many((f"id{n}", {"step": "foreign"}) for n in range(40))
@@ -203,7 +205,7 @@ def test_segments_of_another_database(sound, tmp_path):
     assert not intact
 
 
-def test_verify_names_file_and_offset(sound):
+def test_verify_reports_file_and_offset(sound):
     segment = max(segments(sound[1]), key=lambda path: len(path.read_bytes().rstrip(b"\0")))
     place = len(segment.read_bytes().rstrip(b"\0")) // 2
     _, _, report = damaged(sound, lambda copy: flip(copy / segment.name, place))

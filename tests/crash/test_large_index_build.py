@@ -1,4 +1,4 @@
-"""An index that is built over more documents than memory holds. It is held half way."""
+"""Building an index over more documents than fit in memory. The build is paused halfway."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from velocity import UniqueError
 from velocity._core import engine
 
 CACHE = 0.25  # MB
-MANY = 36_000  # documents: more than are read ahead at once
+MANY = 36_000  # documents: more than one readahead batch
 
 
 def document(n):
@@ -39,7 +39,7 @@ def half_built(db, fields, **options):
 
 
 def write(jobs):
-    """Before and behind the place that the index has come to. Returns all documents then."""
+    """Write on both sides of the build's position. Return all resulting documents."""
     documents = {f"j{n}": document(n) for n in range(MANY)}
     for n in random.Random(3).sample(range(MANY), 300):
         if n % 2:
@@ -50,7 +50,7 @@ def write(jobs):
     return documents.values()
 
 
-def agree(jobs, documents):
+def check_index(jobs, documents):
     entries = engine.find_index(jobs, "tags_1_n_1").scan(b"", None)
     assert [tuple(values) for values, _ in entries] == sorted(
         (tag, d["n"])
@@ -59,7 +59,7 @@ def agree(jobs, documents):
     )
 
 
-def test_it_tells_its_progress_and_stays_small(db):
+def test_build_reports_progress_and_bounds_its_memory(db):
     jobs = db["jobs"]
     assert progress(db) == (0, 1)
     build = half_built(db, ["tags", "n"])
@@ -68,13 +68,13 @@ def test_it_tells_its_progress_and_stays_small(db):
     assert build.end() == "tags_1_n_1"
     assert building == 1 and 0.5 < share < 1 and progress(db) == (0, 1)
     assert memory < CACHE * 2**20  # its entries take three times as much
-    agree(jobs, documents)
+    check_index(jobs, documents)
     jobs.delete_where({"n": {"$lt": 0}, "tags": 7})
     jobs.delete_many(f"j{n}" for n in range(0, MANY, 1000))
     assert not jobs.indexes[0].multikey  # each document with a list was counted once
 
 
-def test_duplicates_are_found_on_disk(db):
+def test_unique_build_detects_duplicates_on_disk(db):
     jobs = db["jobs"]
     build = half_built(db, "n", unique=True)
     jobs.put("twin", {"n": MANY - 1})
@@ -88,7 +88,7 @@ def test_duplicates_are_found_on_disk(db):
         jobs.put("twin", {"n": 5})
 
 
-def test_runs_are_damaged_meanwhile(persistent, db):
+def test_build_survives_corruption_of_runs(persistent, db):
     jobs = db["jobs"]
     build = half_built(db, ["tags", "n"])
     for run in persistent.path.glob("*.run"):
@@ -98,5 +98,5 @@ def test_runs_are_damaged_meanwhile(persistent, db):
     documents = write(jobs)
     recovery, building = db.health().checks["recovery"], progress(db)[0]
     assert build.end() == "tags_1_n_1"
-    assert "built anew" in recovery and building == 1
-    agree(jobs, documents)
+    assert "indexes were rebuilt" in recovery and building == 1
+    check_index(jobs, documents)

@@ -72,7 +72,7 @@ def test_a_limited_write_returns_zero_only_when_nothing_matches(expiring):
 
 
 def test_expiry_is_a_conflict_for_a_transaction_that_searched():
-    """It may have relied on what it found, such as a lease."""
+    """The transaction may have relied on a document that it found, such as a lease."""
     with velocity.open() as db:
         sessions = db.create_collection("sessions")
         transaction = db.transaction()

@@ -1,4 +1,4 @@
-"""Alarms: what health() says before something goes wrong, and the log and the metrics with it."""
+"""Alerts: warnings of upcoming failures in health(), the log output and the metrics."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ import velocity
 from support.waiting import DEADLINE
 from velocity import TLSConfig
 from velocity._core import engine
-from velocity.py.monitoring import alerts as alarms
+from velocity.py.monitoring import alerts
 from velocity.py.monitoring.certificate import certificate_end
 
 CERTIFICATES = os.path.join(os.path.dirname(__file__), "..", "..", "served", "certificates")
 GIB = 1 << 30
 
 
-def said(caplog):
+def logged(caplog):
     return [record.getMessage() for record in caplog.records]
 
 
-def test_a_disk_that_is_nearly_full(tmp_path, monkeypatch, caplog):
+def test_nearly_full_disk_is_logged_once_and_recovers(tmp_path, monkeypatch, caplog):
     free = GIB
     monkeypatch.setattr(
-        alarms.shutil,
+        alerts.shutil,
         "disk_usage",
         lambda path: SimpleNamespace(total=100 * GIB, used=0, free=free),
     )
@@ -39,26 +39,30 @@ def test_a_disk_that_is_nearly_full(tmp_path, monkeypatch, caplog):
         db.health()
         text = health.checks["disk"]
         assert health.ok and text.startswith("warning: only 1 GiB of 100 GiB are free")
-        assert said(caplog) == [f"disk: {text.removeprefix('warning: ')}"]  # once
+        assert logged(caplog) == [f"disk: {text.removeprefix('warning: ')}"]  # once
         free = 10 * GIB
-        assert db.health().checks["disk"] == "ok" and said(caplog)[1:] == ["disk: is well again"]
+        assert db.health().checks["disk"] == "ok" and logged(caplog)[1:] == ["disk: healthy again"]
 
 
-def test_a_small_disk_is_full_when_little_of_it_is_free(monkeypatch):
+def test_disk_alert_requires_low_fraction_and_low_free_bytes(monkeypatch):
     for total, free, warns in (
         (GIB, GIB // 2, False),
         (GIB, GIB // 30, True),
         (5000 * GIB, 50 * GIB, False),
     ):
         usage = SimpleNamespace(total=total, free=free)
-        monkeypatch.setattr(alarms.shutil, "disk_usage", lambda path, usage=usage: usage)
-        assert (alarms.disk_alarm("/data") is not None) == warns
+        monkeypatch.setattr(alerts.shutil, "disk_usage", lambda path, usage=usage: usage)
+        assert (alerts.disk_alert("/data") is not None) == warns
 
 
 @pytest.mark.parametrize(
-    ("ahead", "begins"), [(3600, "warning: documents were written up to"), (20, "ok: documents")]
+    ("ahead", "prefix"),
+    [
+        (3600, "warning: documents have timestamps in the future, up to"),
+        (20, "ok: documents have future timestamps"),
+    ],
 )
-def test_a_clock_that_is_far_off(ahead, begins):
+def test_future_timestamps_warn_above_a_threshold(ahead, prefix):
     with velocity.open() as db:
         users = db.create_collection("users")
         try:
@@ -66,32 +70,32 @@ def test_a_clock_that_is_far_off(ahead, begins):
             users.put("a", {})
         finally:
             engine.clock_shift(0)
-        assert db.health().checks["clock"].startswith(begins) and db.health().ok
+        assert db.health().checks["clock"].startswith(prefix) and db.health().ok
 
 
-def test_a_clock_that_is_set(monkeypatch, caplog):
+def test_clock_change_raises_a_temporary_alert(monkeypatch, caplog):
     ahead = [0]
     times = SimpleNamespace(time=lambda: time.time() + ahead[-1])
-    monkeypatch.setattr(alarms, "time", times)
+    monkeypatch.setattr(alerts, "time", times)
     with velocity.open() as db, caplog.at_level(logging.INFO, "velocity"):
         ahead.append(20)
         assert db.health().checks["clock"] == "ok"
-        for by, says in ((3600, "forward by 3600 seconds"), (0, "back by 3600 seconds")):
+        for by, message in ((3600, "forward by 3600 seconds"), (0, "back by 3600 seconds")):
             ahead.append(by)
             health = db.health()
             assert (
                 health.ok
-                and says in health.checks["clock"]
+                and message in health.checks["clock"]
                 and health.checks["clock"].startswith("warning: ")
             )
-        monkeypatch.setattr(alarms, "CLOCK_SET", 0.0)
-        assert db.health().checks["clock"] == "ok" and len(said(caplog)) == 2
+        monkeypatch.setattr(alerts, "CLOCK_SET", 0.0)
+        assert db.health().checks["clock"] == "ok" and len(logged(caplog)) == 2
 
 
-def test_clocks_of_nodes():
-    assert alarms.clocks_alarm({"n2": 0.9, "n3": -0.9}) is None
-    says = alarms.clocks_alarm({"n2": 0.2, "n3": -3.04, "n4": 70.0})
-    assert "here: that of n3 is 3.0 seconds behind, that of n4 is 70.0 seconds ahead: set" in says
+def test_clock_skew_alert_names_the_nodes():
+    assert alerts.clocks_alert({"n2": 0.9, "n3": -0.9}) is None
+    message = alerts.clocks_alert({"n2": 0.2, "n3": -3.04, "n4": 70.0})
+    assert "this node: n3 is 3.0 seconds behind, n4 is 70.0 seconds ahead. Synchronize" in message
 
 
 def make_certificate(directory, days):
@@ -118,7 +122,7 @@ def make_certificate(directory, days):
 
 
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl makes the certificate")
-def test_a_certificate_that_ends_soon(tmp_path):
+def test_expiring_certificate_raises_an_alert(tmp_path):
     cert, key = make_certificate(tmp_path, 5)
     tls = TLSConfig(ca=cert, cert=cert, key=key)
     with velocity.open() as db:
@@ -128,13 +132,13 @@ def test_a_certificate_that_ends_soon(tmp_path):
     end = datetime.now(timezone.utc) + timedelta(days=5)
     assert abs(certificate_end(cert) - end) < timedelta(hours=1)
     assert health.ok and health.checks["certificate"].startswith(
-        f"warning: {cert} ends on {end:%Y-%m-%d}"
+        f"warning: {cert} expires on {end:%Y-%m-%d}"
     )
-    ended = alarms.certificate_alarm([cert], end + timedelta(days=1))
-    assert ended is not None and "ended on" in ended and not ended.startswith("warning")
+    expired = alerts.certificate_alert([cert], end + timedelta(days=1))
+    assert expired is not None and "expired on" in expired and not expired.startswith("warning")
 
 
-def test_certificates_that_last_and_files_that_are_none(tmp_path):
+def test_long_lived_and_unreadable_certificates(tmp_path):
     (tmp_path / "none.pem").write_text(
         "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n"
     )
@@ -146,18 +150,18 @@ def test_certificates_that_last_and_files_that_are_none(tmp_path):
         None
     ] * 3
     now = datetime.now(timezone.utc)
-    assert alarms.certificate_alarm([os.path.join(CERTIFICATES, "node.pem")], now) is None
+    assert alerts.certificate_alert([os.path.join(CERTIFICATES, "node.pem")], now) is None
 
 
-def test_a_reader_that_is_behind():
-    assert alarms.lag_alarm(0.05) is None
-    assert "30 seconds old" in alarms.lag_alarm(30)
+def test_lag_alert_reports_the_delay():
+    assert alerts.lag_alert(0.05) is None
+    assert "30 seconds behind the owner" in alerts.lag_alert(30)
 
 
-def test_the_metrics_have_the_same(tmp_path, monkeypatch):
+def test_alerts_appear_in_the_metrics(tmp_path, monkeypatch):
     prometheus_client = pytest.importorskip("prometheus_client")
     usage = SimpleNamespace(total=GIB, free=0)
-    monkeypatch.setattr(alarms.shutil, "disk_usage", lambda path: usage)
+    monkeypatch.setattr(alerts.shutil, "disk_usage", lambda path: usage)
     with velocity.open(tmp_path / "data") as db:
         registry = prometheus_client.CollectorRegistry()
         registry.register(db.metrics())

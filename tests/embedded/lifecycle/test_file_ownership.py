@@ -1,4 +1,4 @@
-"""Files that another user makes, as a command run by root does: the directory's owner goes on using them."""
+"""Files created by another user, such as root, stay usable by the directory's owner."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from support.processes.children import run_in_fork
 pytestmark = pytest.mark.needs("directory")
 
 NOBODY = 65534
-root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be several users")
+root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to switch users")
 
 
 def fill(path, mode):
@@ -38,7 +38,7 @@ def test_the_owner_is_not_locked_out_by_root(durable, mode):
     path.mkdir()
     os.chown(path, NOBODY, NOBODY)
     path.chmod(mode)
-    for parent in path.parents:  # those of pytest are root's alone
+    for parent in path.parents:  # only root can enter pytest's directories
         if "pytest" in str(parent):
             parent.chmod(0o755)
     fill_closed_to_others(path, durable.mode)
@@ -56,7 +56,7 @@ def test_the_owner_is_not_locked_out_by_root(durable, mode):
 
 
 @root
-def test_a_new_directory_belongs_to_whom_its_parent_does(durable):
+def test_new_directory_inherits_the_owner_of_its_parent(durable):
     parent = durable.path.parent / "home"
     parent.mkdir()
     os.chown(parent, NOBODY, NOBODY)
@@ -66,8 +66,8 @@ def test_a_new_directory_belongs_to_whom_its_parent_does(durable):
 
 
 @root
-def test_a_group_that_may_make_files_may_use_those_of_the_owner(durable):
-    """The directory is root's, as /var/lib/app often is, and the service is in its group."""
+def test_group_writable_directory_gets_group_writable_files(durable):
+    """Root owns the directory, as is common for /var/lib/app, and the service is in its group."""
     path = durable.path
     path.mkdir()
     os.chown(path, 0, NOBODY)
@@ -78,7 +78,7 @@ def test_a_group_that_may_make_files_may_use_those_of_the_owner(durable):
 
 @pytest.mark.needs("search")
 @root
-def test_the_owner_searches_in_what_root_has_made(tmp_path):
+def test_search_index_created_by_root_belongs_to_the_directory_owner(tmp_path):
     path = tmp_path / "data"
     path.mkdir()
     os.chown(path, NOBODY, NOBODY)

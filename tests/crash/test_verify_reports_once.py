@@ -1,4 +1,6 @@
-"""verify: one damage is one problem, though later frames and the runs miss what it took."""
+"""verify reports one corruption as one error, even if later frames and runs depend on the lost
+data.
+"""
 
 from __future__ import annotations
 
@@ -26,22 +28,22 @@ def flip_middle_of_a_segment(path):
     return segment
 
 
-def assert_said_once(path, segment):
+def assert_reported_once(path, segment):
     report = velocity.verify(path)
     assert not report.ok
     (error,) = report.errors
     assert error.startswith(f"{segment} offset ")
 
 
-def test_in_the_open_end_of_the_log(tmp_path):
+def test_corruption_in_the_active_segment_is_reported_once(tmp_path):
     db = filled(tmp_path / "d")
     shutil.copytree(tmp_path / "d", tmp_path / "copy")
     db.close()
-    assert_said_once(tmp_path / "copy", flip_middle_of_a_segment(tmp_path / "copy"))
+    assert_reported_once(tmp_path / "copy", flip_middle_of_a_segment(tmp_path / "copy"))
 
 
 @pytest.mark.parametrize("damage", ["flip", "cut", "remove"])
-def test_in_a_sealed_segment_that_the_runs_name(damage, tmp_path):
+def test_corruption_in_a_sealed_segment_is_reported_once(damage, tmp_path):
     filled(tmp_path / "d").close()
     assert (tmp_path / "d" / "RUNS").exists()
     (segment,) = (tmp_path / "d").glob("*.seg")
@@ -51,4 +53,4 @@ def test_in_a_sealed_segment_that_the_runs_name(damage, tmp_path):
         segment.write_bytes(segment.read_bytes()[:-100])
     else:
         segment.unlink()
-    assert_said_once(tmp_path / "d", segment)
+    assert_reported_once(tmp_path / "d", segment)

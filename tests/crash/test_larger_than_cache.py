@@ -1,4 +1,7 @@
-"""Databases that are many times their cache: tables, trees and expiries leave memory while they are written."""
+"""Databases much larger than their cache.
+
+Hash tables, indexes and expiry times are evicted while they are being written.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +23,8 @@ CACHE = 100_000  # bytes
 MANY = 6000
 
 
-@pytest.fixture(params=[20_000, 0], ids=["many-runs", "one-journal"])
-def journals(request):
+@pytest.fixture(params=[20_000, 0], ids=["many-runs", "one-write-buffer"])
+def write_buffer_size(request):
     engine.write_buffer_size_set(request.param)
     yield
     engine.write_buffer_size_set(0)
@@ -45,11 +48,11 @@ def memory(db):
     return sum(extra[f"{kind}_memory"] for kind in ("record", "table", "index", "column"))
 
 
-class Life:
-    """Random writes to a collection, and to a dict that says what it must hold."""
+class Workload:
+    """Random writes to a collection, mirrored in a dict of the expected documents."""
 
-    def __init__(self, db, seed, twins=False, name="jobs"):
-        self.twins = twins  # documents of one hash share the entries that an index counts
+    def __init__(self, db, seed, collisions=False, name="jobs"):
+        self.collisions = collisions  # documents with the same hash share index entries
         self.jobs, self.chance, self.expected = create(db, name), random.Random(seed), {}
         for _ in range(MANY // 300):
             self.put(300)
@@ -79,7 +82,7 @@ class Life:
         claimed = self.jobs.find_one_and_update(query, {"state": "b"}, sort="-n")
         self.expected[claimed.id]["state"] = "b"
 
-    def ask(self):
+    def check_queries(self):
         n, first = self.chance.randrange(8, 300), self.id()
         for query, matches in [
             ({"n": {"$gte": n, "$lt": n + 3}}, lambda d: n <= d["n"] < n + 3),
@@ -87,7 +90,7 @@ class Life:
             ({"state": {"$in": ["a", "c"]}, "n": n}, lambda d: d["n"] == n and d["state"] != "b"),
         ]:
             right = {id: d for id, d in self.expected.items() if matches(d)}
-            assert self.jobs.count(query) == len(right) or self.twins
+            assert self.jobs.count(query) == len(right) or self.collisions
             assert {doc.id: doc.fields for doc in self.jobs.find(query, sort="n")} == right
         ids = sorted(id for id in self.expected if id >= first)[:20]
         assert [doc.id for doc in self.jobs.scan(start=first, limit=20)] == ids
@@ -95,41 +98,41 @@ class Life:
     def check(self):
         assert {doc.id: doc.fields for doc in self.jobs.find()} == self.expected
         assert list(self.jobs) == sorted(self.expected)
-        self.ask()
+        self.check_queries()
 
 
-@pytest.mark.parametrize("mask", [2**64 - 1, 0xFFF8 << 48 | 1], ids=["hashes", "twins"])
-def test_a_random_life(persistent, journals, mask):
+@pytest.mark.parametrize("mask", [2**64 - 1, 0xFFF8 << 48 | 1], ids=["hashes", "collisions"])
+def test_random_workload_matches_the_model(persistent, write_buffer_size, mask):
     engine.hash_mask_set(mask)
     try:
         with small(persistent, flush_interval=0.005) as db:
-            life = Life(db, 1, twins=mask != 2**64 - 1)
+            workload = Workload(db, 1, collisions=mask != 2**64 - 1)
             for turn in range(40):
-                life.step()
-                life.ask()
+                workload.step()
+                workload.check_queries()
                 if turn == 20:
                     db.compact()
-            life.check()
+            workload.check()
         with small(persistent) as db:
-            life.jobs = db["jobs"]
-            life.step()
-            life.check()
+            workload.jobs = db["jobs"]
+            workload.step()
+            workload.check()
         persistent.finish()
     finally:
         engine.hash_mask_set(2**64 - 1)
 
 
-def test_many_trees_share_a_journal(persistent):
-    """More than the reader sorts in one by one."""
+def test_many_indexes_share_one_write_buffer(persistent):
+    """There are more trees than a reader sorts into the memtable one at a time."""
     with small(persistent) as db:
-        lives = [Life(db, n, name=f"jobs{n}") for n in range(4)]
-        for life in lives * 5:
-            life.step()
-            life.ask()
+        workloads = [Workload(db, n, name=f"jobs{n}") for n in range(4)]
+        for workload in workloads * 5:
+            workload.step()
+            workload.check_queries()
 
 
-def test_memory_is_bounded_all_the_time(bounded):
-    """Else these would take 6 MB."""
+def test_memory_stays_bounded_throughout(bounded):
+    """Without eviction, these documents would take 6 MB."""
     chance, most = random.Random(2), 0
     with small(bounded) as db:
         jobs = create(db)
@@ -143,7 +146,7 @@ def test_memory_is_bounded_all_the_time(bounded):
     assert most < 1_200_000
 
 
-def test_expiries_that_have_left_come_in_time(persistent, journals):
+def test_documents_expire_on_time_after_expiry_entries_are_evicted(persistent, write_buffer_size):
     with small(persistent) as db:
         jobs = db.create_collection("jobs")
         for hours in range(1, 41):
@@ -156,7 +159,7 @@ def test_expiries_that_have_left_come_in_time(persistent, journals):
             engine.clock_shift(0)
 
 
-def test_new_ids_seldom_read_the_runs(persistent):
+def test_inserts_of_new_ids_rarely_read_runs(persistent):
     with persistent.open(cache_size=0.5) as db:
         db.create_collection("jobs").put_many((f"old{n}", {}) for n in range(30_000))
     reads = []
@@ -169,37 +172,37 @@ def test_new_ids_seldom_read_the_runs(persistent):
     assert 0 < sum(path.endswith(".run") for path in reads) < 1000
 
 
-def test_a_journal_that_cannot_be_written_is_still_read(persistent):
+def test_write_buffer_stays_readable_when_its_flush_fails(persistent):
     with small(persistent, flush_interval=0.005) as db:
-        life = Life(db, 3)
-        life.step()
+        workload = Workload(db, 3)
+        workload.step()
         for number in range(1, 9):
             (persistent.path / f"{number:010x}.run").mkdir()
         engine.write_buffer_size_set(20_000)
         try:
-            eventually(lambda: life.step() or "directory" in db.health().checks["recovery"])
+            eventually(lambda: workload.step() or "directory" in db.health().checks["recovery"])
             for _ in range(20):
-                life.step()
-                life.ask()
+                workload.step()
+                workload.check_queries()
         finally:
             engine.write_buffer_size_set(0)
-        life.check()
-        assert "built anew" not in db.health().checks["recovery"]
+        workload.check()
+        assert "indexes were rebuilt" not in db.health().checks["recovery"]
         for run in persistent.path.glob("*.run"):
             run.rmdir()
 
 
-def test_blind_writes_are_undone_when_their_sync_fails(persistent, journals):
+def test_blind_writes_roll_back_when_sync_fails(persistent, write_buffer_size):
     db = small(persistent, sync_writes=True)
-    life = Life(db, 4)
+    workload = Workload(db, 4)
     with fault("sync", errno.EIO), pytest.raises(StorageError):
-        life.put(4000)
-    life.check()
+        workload.put(4000)
+    workload.check()
     with pytest.raises(StorageError):
         db.close()
 
 
-def test_readers_beside_a_writer_miss_nothing(persistent, journals):
+def test_readers_miss_nothing_during_writes(persistent, write_buffer_size):
     with small(persistent, flush_interval=0.005) as db:
         jobs, ended = create(db), threading.Event()
         jobs.put_many((str(n), {"n": n, "name": n}) for n in range(MANY))
@@ -225,12 +228,12 @@ def test_readers_beside_a_writer_miss_nothing(persistent, journals):
         run_threads(work, 4)
 
 
-def test_a_backup_an_index_and_a_drop_go_through_all(persistent, tmp_path):
+def test_backup_index_build_and_drop_cover_evicted_documents(persistent, tmp_path):
     with small(persistent) as db:
-        life = Life(db, 5)
-        life.jobs.create_index("-name", name="later")
-        assert {index.entries for index in life.jobs.indexes if index.name == "later"} == {
-            len(life.expected)
+        workload = Workload(db, 5)
+        workload.jobs.create_index("-name", name="later")
+        assert {index.entries for index in workload.jobs.indexes if index.name == "later"} == {
+            len(workload.expected)
         }
         db.backup(tmp_path / "backup")
         db.drop_collection("jobs")
@@ -238,18 +241,18 @@ def test_a_backup_an_index_and_a_drop_go_through_all(persistent, tmp_path):
     restored = Store("persistent", tmp_path / "restored")
     velocity.restore(tmp_path / "backup", restored.path)
     with small(restored) as db:
-        life.jobs = db["jobs"]
-        life.check()
+        workload.jobs = db["jobs"]
+        workload.check()
 
 
-def test_columns_are_kept_within_the_cache(bounded):
+def test_cached_columns_count_against_cache_size(bounded):
     with bounded.open(cache_size=0.5) as db:
         jobs = db.create_collection("jobs")
         jobs.put_many((str(n), {"n": n, "m": 1, "text": "x" * 50}) for n in range(14_000))
         for turn in range(3):
             jobs.update(str(turn * 999), {"$inc": {"n": 20_000}})
             assert jobs.column("n").sum() == sum(range(14_000)) + 20_000 * (turn + 1)
-            assert jobs.column("m").sum() == 14_000  # it finds no room
+            assert jobs.column("m").sum() == 14_000  # this column does not fit in the cache
         assert [doc["n"] for doc in jobs.find(sort="n", limit=3)] == [1, 2, 3]
         extra = db.stats().extra
         assert 14_000 * 13 < extra["column_memory"] < 2**18

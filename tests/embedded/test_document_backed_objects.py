@@ -1,4 +1,4 @@
-"""Objects of a program's class that stand for a document: FromDocument, object_of."""
+"""Application objects that are backed by a document: FromDocument and object_of."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ FIELDS = {"name": "Ann", "home": {"city": "Ur", "at": {"x": 1}}, "tags": ["a"], 
 
 
 class Place(OfDocument):
-    """Stands for the same document as a Person."""
+    """Backed by the same document as its Person."""
 
     x = FromDocument("x", "home.at.x")
 
 
 class Person(OfDocument):
-    """Says how each attribute comes of a document."""
+    """Declares how each attribute is derived from the document."""
 
     name = FromDocument("name", "name", str.upper)
     city = FromDocument("city", "home.city")
@@ -36,12 +36,12 @@ class Person(OfDocument):
 
 @pytest.fixture(params=["read", "made"])
 def document(request, users):
-    """A document that was read, and one that a program has made."""
+    """Return a document read from the database, or one constructed directly."""
     users.insert("a", FIELDS)
     return users["a"] if request.param == "read" else Document("a", FIELDS)
 
 
-def test_attributes_come_of_the_document(document):
+def test_attributes_are_read_from_the_document(document):
     person = object_of(Person, document)
     assert type(person) is Person
     assert (person.name, person.city, person.x, person.pet, person.size) == (
@@ -55,7 +55,7 @@ def test_attributes_come_of_the_document(document):
     assert person.key == "a" and person.place.x == 1 and person.place is person.place
 
 
-def test_what_is_set_goes_before(document):
+def test_assigned_attribute_overrides_the_document(document):
     person = object_of(Person, document)
     person.city = "Uruk"
     assert (person.city, person.name) == ("Uruk", "ANN")
@@ -64,9 +64,9 @@ def test_what_is_set_goes_before(document):
 
 
 @pytest.mark.parametrize("name", ["wrong", "none"])
-def test_a_path_that_leads_nowhere(document, name):
+def test_missing_path_raises_attribute_error(document, name):
     for _ in range(2):
-        with pytest.raises(AttributeError, match="document 'a' has no "):
+        with pytest.raises(AttributeError, match="document 'a' has no field "):
             getattr(object_of(Person, document), name)
 
 
@@ -74,12 +74,12 @@ def test_an_object_without_a_document():
     person = Person()
     person.city = "Ur"
     assert person.city == "Ur"
-    with pytest.raises(AttributeError, match="'Person' object has no 'name' yet"):
+    with pytest.raises(AttributeError, match="'Person' object has no attribute 'name' yet"):
         _ = person.name
     assert isinstance(Person.name, FromDocument)
 
 
-def test_an_error_of_what_makes_a_value_is_told_each_time(document):
+def test_converter_error_is_raised_on_every_access(document):
     class Broken(OfDocument):
         size = FromDocument("size", None, lambda document: document["nothing"])
 
@@ -89,7 +89,7 @@ def test_an_error_of_what_makes_a_value_is_told_each_time(document):
             _ = made.size
 
 
-def test_objects_go_with_their_last_reference(document):
+def test_unreferenced_objects_are_collected(document):
     person = object_of(Person, document)
     person.self = person
     assert person.city == "Ur"
@@ -105,7 +105,7 @@ def test_wrong_arguments(document):
             object_of(*arguments)
 
 
-def test_a_class_that_is_not_derived_from_it(document):
+def test_class_must_derive_from_of_document(document):
     class Stranger:
         city = FromDocument("city", "home.city")
 

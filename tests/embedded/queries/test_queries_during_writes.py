@@ -1,4 +1,4 @@
-"""Queries that are held between an index and the documents it named, while others write."""
+"""Queries that are paused between reading an index and its documents, while others write."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def jobs(persistent):
 
 @pytest.mark.parametrize("reverse", [False, True])
 def test_a_document_that_has_left_the_range_is_not_found(jobs, reverse):
-    """The range says all that the filter says: what was read is held against the range again."""
+    """The index covers the filter, so each document is rechecked against the range."""
     order = ["-n"] if reverse else ["n"]
     query = Held(lambda: jobs.find({"state": "waiting"}, sort=order, limit=30), anywhere=False)
     left = [f"j{n:03}" for n in ((COUNT - 5, COUNT - 6) if reverse else (5, 6))]
@@ -36,7 +36,7 @@ def test_a_document_that_has_left_the_range_is_not_found(jobs, reverse):
     assert jobs.explain({"state": "waiting"}, sort=order, limit=30)["covered"]
 
 
-def test_documents_that_an_index_named_are_kept_in_memory(persistent, jobs):
+def test_documents_fetched_through_an_index_are_cached(persistent, jobs):
     db = persistent._open[-1]
     wanted = {"state": "waiting", "n": {"$lt": 10}}
     jobs.find(wanted)
