@@ -16,8 +16,12 @@ from velocity.py.cli.program import make_parser
 
 pytestmark = pytest.mark.unsampled
 
-# Libraries that have no wheel for some interpreters.
-NEEDED = {"docs/guides/dataframes.md": "pandas", "docs/guides/full-text-search.md": "tantivy"}
+# Libraries that are not installed for every interpreter.
+NEEDED = {
+    "docs/guides/dataframes.md": "pandas",
+    "docs/guides/full-text-search.md": "tantivy",
+    "docs/guides/multiple-processes.md": "flask",
+}
 
 
 def pages_with(*languages):
