@@ -1,4 +1,4 @@
-"""The commands: what they print, what they store, and the exit codes and single lines of errors."""
+"""The commands: their output, the data that they store, exit codes and one-line errors."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from velocity.py.cli.program import make_parser
 from velocity.py.cli.transfer import exporting
 
 ROOT = Path(velocity.__file__).parents[1]
-DOCS = Path(__file__).parents[2] / "docs"  # those of the tests, also for an installed wheel
-COMMANDS = sorted(make_parser()._subparsers._group_actions[0].choices)
+DOCS = Path(__file__).parents[2] / "docs"  # next to the tests, even with an installed wheel
+COMMANDS = sorted(make_parser().visible_commands)
 
 
 @pytest.fixture
 def run(tmp_path, capsys, monkeypatch):
-    """Run a command on a directory of the test; (exit code, standard output, standard error)."""
+    """Run a command on the test's data directory. Return (exit code, stdout, stderr)."""
     monkeypatch.setenv("VELOCITY_DATA_DIR", str(tmp_path / "data"))
 
     def run(*arguments):
@@ -48,7 +48,7 @@ def filled(run):
     return run
 
 
-def test_home_in_a_directory_that_the_shell_leaves_as_it_is(run, tmp_path, monkeypatch):
+def test_data_dir_expands_tilde(run, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     assert run("put", "users", "a", "{}", "--data-dir=~/new")[0] == 0
     assert run("get", "users", "a", "--data-dir=~/new")[0] == 0
@@ -64,7 +64,7 @@ def test_put_get_delete(run):
     assert run("delete", "users", "a") == (0, "", "")
     code, out, err = run("get", "users", "a")
     assert (code, out) == (1, "")
-    assert err == "velocity get: collection 'users' has no 'a'\n"
+    assert err == "velocity get: document 'a' not found in collection 'users'\n"
     assert run("delete", "users", "a")[0] == 1
     assert run("get", "nobody", "a")[0] == 1
 
@@ -109,7 +109,7 @@ def test_export_and_import(filled, tmp_path):
 
 
 @pytest.mark.parametrize("before", [None, "precious"])
-def test_an_export_that_fails_leaves_what_was_there(before, filled, tmp_path, monkeypatch):
+def test_failed_export_leaves_the_output_path_unchanged(before, filled, tmp_path, monkeypatch):
     out = tmp_path / "out" / "all"
     out.parent.mkdir()
     if before:
@@ -129,15 +129,15 @@ def test_an_export_that_fails_leaves_what_was_there(before, filled, tmp_path, mo
     )
 
 
-def test_an_export_keeps_the_link_and_the_mode_of_its_file(filled, tmp_path):
+def test_export_preserves_symlink_and_file_mode(filled, tmp_path):
     (tmp_path / "file").touch(mode=0o600)
     (tmp_path / "link").symlink_to("file")
     assert filled("export", "-o", tmp_path / "link")[0] == 0
     assert (tmp_path / "link").is_symlink()
     assert (tmp_path / "file").stat().st_mode & 0o777 == 0o600
     assert (tmp_path / "file").read_text().count("\n") == 3
-    says = f"velocity export: {tmp_path}/absent/all: No such file or directory\n"
-    assert filled("export", "-o", tmp_path / "absent" / "all")[::2] == (2, says)
+    message = f"velocity export: {tmp_path}/absent/all: No such file or directory\n"
+    assert filled("export", "-o", tmp_path / "absent" / "all")[::2] == (2, message)
 
 
 def test_export_and_import_as_msgpack(filled, tmp_path):
@@ -150,7 +150,7 @@ def test_export_and_import_as_msgpack(filled, tmp_path):
     (tmp_path / "bad").write_bytes(b"\xc1")
     code, _, err = filled("import", tmp_path / "bad", "--format", "msgpack")
     assert code == 2
-    assert "line 1: not msgpack" in err
+    assert "line 1: invalid msgpack" in err
 
 
 def test_import_of_plain_lines(run, tmp_path):
@@ -163,35 +163,38 @@ def test_import_of_plain_lines(run, tmp_path):
 
 
 BAD_LINES = {
-    "not JSON": ("{", "line 2: not JSON"),
-    "not an object": ("5", "line 2: an object is wanted, not int"),
-    "no collection": ('{"id": "a", "fields": {}}', "line 2: names no collection"),
-    "no id": ('{"collection": "c", "fields": {}}', 'line 2: "id" and "fields" are wanted'),
+    "not JSON": ("{", "line 2: invalid JSON"),
+    "not an object": ("5", "line 2: a document must be an object, got int"),
+    "no collection": ('{"id": "a", "fields": {}}', "line 2: the record has no collection"),
+    "no id": ('{"collection": "c", "fields": {}}', "line 2: no id field given. Use --id-field"),
     "no fields": ('{"collection": "c", "id": "a"}', "line 2"),
-    "bad value": ('{"collection": "c", "id": "a", "fields": {"x": {"$time": 5}}}', r"line 2: \$t"),
+    "bad value": (
+        '{"collection": "c", "id": "a", "fields": {"x": {"$time": 5}}}',
+        r"line 2: invalid \$time value 5",
+    ),
     "bad expiry": ('{"collection": "c", "id": "a", "fields": {}, "expires": "soon"}', "expires"),
 }
 
 
 @pytest.mark.parametrize("name", BAD_LINES)
 def test_import_stops_at_a_bad_line(name, run, tmp_path):
-    line, says = BAD_LINES[name]
+    line, message = BAD_LINES[name]
     source = tmp_path / "lines"
     source.write_text(f'{{"collection": "c", "id": "g", "fields": {{}}}}\n{line}\n')
     code, out, err = run("import", source)
     assert (code, out) == (2, "")
-    assert re.search(says, err)
+    assert re.search(message, err)
     assert len(err.splitlines()) == 1
 
 
-def test_import_leaves_out_what_has_expired(run, tmp_path):
+def test_import_skips_expired_documents(run, tmp_path):
     source = tmp_path / "lines"
     line = {"collection": "c", "id": "a", "fields": {}, "expires": "2001-01-01T00:00:00Z"}
     source.write_text(json.dumps(line))
     assert run("import", source)[:2] == (0, "0 documents imported\n")
 
 
-def test_state_of_the_database(filled):
+def test_status_stats_compact_and_verify(filled):
     code, out, _ = filled("status")
     assert code == 0
     assert out.startswith("ok\n")
@@ -204,7 +207,7 @@ def test_state_of_the_database(filled):
     assert re.match(r"ok: \d+ records read", out)
 
 
-def test_a_damaged_database(filled, tmp_path):
+def test_corrupt_database_is_reported_with_repair_advice(filled, tmp_path):
     segments = {path: path.read_bytes() for path in (tmp_path / "data").glob("*.seg")}
     [segment] = [path for path, data in segments.items() if b"u1" in data]
     data = bytearray(segments[segment])
@@ -218,7 +221,7 @@ def test_a_damaged_database(filled, tmp_path):
     assert code == 1 and f"velocity repair {tmp_path / 'data'} NEW" in err
 
 
-def test_a_database_that_is_open_elsewhere(filled, tmp_path):
+def test_locked_database_allows_reads_and_rejects_writes(filled, tmp_path):
     holder = spawn("hold", str(tmp_path / "data"), "persistent")
     holder.read_ack()
     try:
@@ -233,7 +236,7 @@ def test_a_database_that_is_open_elsewhere(filled, tmp_path):
         holder.kill()
 
 
-def test_options_stand_anywhere(filled):
+def test_options_are_accepted_in_any_position(filled):
     for arguments in (
         ["users", "--limit", "1", '{"n": 1}'],
         ["--lim", "1", "users", '{"n": 1}'],
@@ -249,66 +252,69 @@ def test_options_stand_anywhere(filled):
 BAD_INPUT = {
     "no command": ([], "required"),
     "unknown command": (["srve"], "srve"),
-    "no such directory": (["get", "-d", "nowhere", "c", "x"], "nowhere: there is no database"),
-    "verify of nothing": (["verify", "-d", "nowhere"], "there is no database"),
-    "not JSON": (["put", "c", "x", "{"], "not JSON"),
+    "no such directory": (["get", "-d", "nowhere", "c", "x"], "nowhere: database not found"),
+    "verify without a database": (["verify", "-d", "nowhere"], "database not found"),
+    "not JSON": (["put", "c", "x", "{"], "invalid JSON"),
     "not an object": (["put", "c", "x", "[]"], "JSON object"),
     "not an id": (["put", "c", "", "{}"], "id"),
     "bad ttl": (["put", "c", "x", "{}", "--ttl", "-1"], "ttl"),
     "no value": (["scan", "c", "--limit", "--json"], "--limit: expected one argument"),
-    "an address for all": (
+    "non-loopback address": (
         ["serve", "-d", "d", "--listen", "0.0.0.0:1"],
-        "needs --tls-ca, --tls-cert and --tls-key; --insecure",
+        "requires --tls-ca, --tls-cert and --tls-key. --insecure",
     ),
     "bad mode": (["stats", "--storage-mode", "memory-only"], "memory-only"),
     "no such file": (["import", "nowhere.jsonl"], "nowhere.jsonl: No such file"),
     "two kinds of ids": (["import", "--auto-id", "--id-field", "x"], "together"),
     "no collection": (["import", "--auto-id"], "--collection"),
-    "too few": (["bench", "--documents", "0"], "below 1"),
+    "too few": (["bench", "--documents", "0"], "--documents must be at least 1, got 0"),
     "the directory without -d": (
         ["status", "data"],
-        "velocity status: data is too much; the data dir",
+        "velocity status: unexpected argument 'data'. Did you mean -d data?",
     ),
-    "an option too much": (
+    "unknown option": (
         ["get", "c", "x", "--all"],
-        "velocity get: --all is too much (see velocity get",
+        "velocity get: unknown option '--all' (see velocity get",
     ),
-    "no database needed": (["-d", "data", "bench"], "velocity bench: takes no data directory"),
-    "an empty variable": (["stats", "-d", ""], "velocity stats: no data directory given"),
-    "Python for JSON": (["put", "c", "x", "{'a': 1}"], """wanted is such as '{"n": 1}'"""),
-    "a name twice": (["put", "c", "x", '{"a": 1, "a": 2}'], "the field 'a' is there twice"),
-    "no workers": (["demo", "--workers", "0"], "below 1"),
+    "no database needed": (
+        ["-d", "data", "bench"],
+        "velocity bench: this command takes no data directory",
+    ),
+    "empty data directory": (["stats", "-d", ""], "velocity stats: no data directory given"),
+    "Python for JSON": (["put", "c", "x", "{'a': 1}"], """Example: '{"n": 1}'"""),
+    "duplicate field": (["put", "c", "x", '{"a": 1, "a": 2}'], "duplicate field 'a'"),
+    "no workers": (["demo", "--workers", "0"], "--workers must be at least 1, got 0"),
     "no trace": (["demo", "--trace", "nowhere.swf"], "nowhere.swf"),
 }
 
 
 @pytest.mark.parametrize("name", BAD_INPUT)
 def test_bad_input(name, run, tmp_path, monkeypatch):
-    arguments, says = BAD_INPUT[name]
+    arguments, message = BAD_INPUT[name]
     monkeypatch.chdir(tmp_path)
     code, out, err = run(*arguments)
     assert (code, out) == (2, "")
     assert len(err.splitlines()) == 1
-    assert says in err
+    assert message in err
     assert not (tmp_path / "nowhere").exists()
 
 
-def test_the_directory_may_stand_before_the_command(filled, tmp_path):
+def test_data_dir_may_precede_the_command(filled, tmp_path):
     assert filled("-d", tmp_path / "other", "put", "users", "a", "{}")[:2] == (0, "1\n")
     assert filled("-d", tmp_path / "other", "get", "users", "a")[:2] == (0, "{}\n")
     assert filled("get", "users", "a")[0] == 1
 
 
 @pytest.mark.parametrize("command", [["get", "user", "u1"], ["scan", "user"], ["export", "user"]])
-def test_a_collection_that_is_not_there(command, filled):
+def test_missing_collection_exits_with_1(command, filled):
     code, _, err = filled(*command)
     assert (code, err) == (
         1,
-        f"velocity {command[0]}: there is no collection 'user'; there is users\n",
+        f"velocity {command[0]}: collection 'user' does not exist. Did you mean 'users'?\n",
     )
 
 
-def test_put_reads_what_windows_pipes(run, monkeypatch, tmp_path):
+def test_put_reads_windows_encodings_from_stdin(run, monkeypatch, tmp_path):
     for encoding in ("utf-8-sig", "utf-16"):
         (tmp_path / "in").write_bytes('{"name": "Åse"}\r\n'.encode(encoding))
         with (tmp_path / "in").open(encoding="utf-8") as file:
@@ -318,7 +324,7 @@ def test_put_reads_what_windows_pipes(run, monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize("command", ["bench", "demo"])
-def test_a_command_that_is_ended_takes_its_directory_away(command, tmp_path):
+def test_terminated_command_removes_its_temporary_directory(command, tmp_path):
     arguments = [sys.executable, "-m", "velocity", command]
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with Program(
@@ -331,7 +337,7 @@ def test_a_command_that_is_ended_takes_its_directory_away(command, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_without_a_directory(run, monkeypatch):
+def test_missing_data_dir_is_an_error(run, monkeypatch):
     monkeypatch.delenv("VELOCITY_DATA_DIR")
     code, _, err = run("stats")
     assert code == 2
@@ -344,7 +350,7 @@ def test_bench(run):
     assert "compare-and-swap" in out
 
 
-def test_bench_with_settings_of_the_user(run, tmp_path):
+def test_bench_with_config_file_and_baseline(run, tmp_path):
     (tmp_path / "node.toml").write_text('storage_mode = "persistent"\nflush_interval = 1\n')
     arguments = [
         "bench",
@@ -363,7 +369,7 @@ def test_bench_with_settings_of_the_user(run, tmp_path):
     ].keys() >= {"put", "get"}
     assert not list(tmp_path.glob("velocity-bench-*"))
     code, _, err = run("bench", "--against", tmp_path / "node.toml")
-    assert (code, err.count("\n")) == (2, 1) and "is no result of" in err
+    assert (code, err.count("\n")) == (2, 1) and "not a results file" in err
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -379,7 +385,7 @@ def test_every_command_has_help_and_is_in_the_docs(command, run):
             assert known, option
 
 
-def test_as_a_program(tmp_path):
+def test_runs_as_a_module(tmp_path):
     def call(*arguments):
         command = [sys.executable, "-m", "velocity", *arguments]
         return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
@@ -393,7 +399,7 @@ def test_as_a_program(tmp_path):
     assert call("--version").stdout.strip() == f"velocity {velocity.__version__}"
 
 
-def test_a_reader_that_goes_away(filled, tmp_path):
+def test_closed_pipe_exits_quietly(filled, tmp_path):
     with velocity.open(tmp_path / "data") as db:
         db["users"].put_many((f"w{n}", {"text": "x" * 1000}) for n in range(500))
     command = [sys.executable, "-m", "velocity", "scan", "-d", str(tmp_path / "data"), "users"]
@@ -407,7 +413,7 @@ def test_a_reader_that_goes_away(filled, tmp_path):
 
 
 @pytest.mark.slow
-def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
+def test_full_closed_and_ascii_streams(filled, tmp_path):
     def call(redirection, *arguments, encoding="utf-8"):
         command = [sys.executable, "-m", "velocity", *arguments, "-d", str(tmp_path / "data")]
         shell = ["/bin/sh", "-c", 'exec "$@" ' + redirection, "sh"]
@@ -420,18 +426,18 @@ def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
             timeout=DEADLINE,
         )
 
-    for stdout, says in ((">&-", "standard output is closed"), (">/dev/full", "No space left")):
+    for stdout, message in ((">&-", "standard output is closed"), (">/dev/full", "No space left")):
         if stdout == ">/dev/full" and not os.path.exists("/dev/full"):
             continue
         for command in (["scan", "users"], ["stats"], ["export"], ["get", "users", "u1"]):
             done = call(stdout, *command)
             assert done.returncode in (1, 2), command
-            assert says in done.stderr
+            assert message in done.stderr
             assert len(done.stderr.splitlines()) == 1, done.stderr
     assert call("", "put", "users", "x", '{"name": "Åse"}').returncode == 0
     done = call(">/dev/null", "get", "users", "x", encoding="ascii")
-    says = "velocity get: the output is ascii, which has no '\\xc5': set PYTHONIOENCODING=utf-8\n"
-    assert (done.returncode, done.stderr) == (2, says)
+    message = "velocity get: cannot encode '\\xc5' in the output encoding ascii. Set PYTHONIOENCODING=utf-8\n"
+    assert (done.returncode, done.stderr) == (2, message)
     done = call("<&-", "put", "users", "x", "-")
     assert (done.returncode, done.stderr) == (2, "velocity put: standard input is closed\n")
     done = call("<&-", "import")
@@ -442,7 +448,7 @@ def test_streams_that_are_full_or_closed_or_ascii(filled, tmp_path):
     assert (done.returncode, done.stdout) == (1, "")
 
 
-def test_import_names_the_line_that_cannot_be_stored(run, tmp_path):
+def test_import_reports_the_line_that_cannot_be_stored(run, tmp_path):
     lines = [{"id": f"d{n}", "fields": {"n": n if n != 1500 else 2**70}} for n in range(3000)]
     (tmp_path / "lines").write_text("\n".join(map(json.dumps, lines)))
     code, out, err = run("import", "-c", "c", tmp_path / "lines")
@@ -461,28 +467,28 @@ def test_import_keeps_the_order_of_lines(run, tmp_path):
     assert json.loads(run("get", "c", "k")[1]) == {"v": 3}
 
 
-def test_a_cut_msgpack_file_is_not_taken_for_a_whole_one(run, tmp_path):
+def test_import_detects_truncated_msgpack(run, tmp_path):
     for n in range(9):
         run("put", "c", f"d{n}", json.dumps({"n": n, "text": "x" * 30}))
     assert run("export", "--format", "msgpack", "-o", tmp_path / "out")[0] == 0
-    whole = (tmp_path / "out").read_bytes()
-    for missing in range(1, len(whole) // 9):  # also between two values of the last document
-        (tmp_path / "cut").write_bytes(whole[:-missing])
+    complete = (tmp_path / "out").read_bytes()
+    for missing in range(1, len(complete) // 9):  # also between two values of the last document
+        (tmp_path / "cut").write_bytes(complete[:-missing])
         copy = tmp_path / f"copy{missing}"
         code, out, err = run("import", "--format", "msgpack", tmp_path / "cut", "-d", copy)
         assert (code, out) == (2, ""), missing
-        assert "line 9: not msgpack: the file ends inside" in err
+        assert "line 9: invalid msgpack: the file ends inside" in err
         assert "(8 documents imported)" in err
     with velocity.open(copy) as db:
         assert [document["n"] for document in db["c"].scan()] == list(range(8))
 
 
-def test_import_stores_what_is_before_damage(filled, tmp_path):
+def test_import_stores_documents_before_corruption(filled, tmp_path):
     assert filled("export", "--format", "msgpack", "-o", tmp_path / "out")[0] == 0
     with (tmp_path / "out").open("ab") as file:
         file.write(b"\xc1")
     copy = tmp_path / "copy"
     code, _, err = filled("import", "--format", "msgpack", tmp_path / "out", "-d", copy)
-    assert code == 2 and "line 4: not msgpack" in err and "(3 documents imported)" in err
+    assert code == 2 and "line 4: invalid msgpack" in err and "(3 documents imported)" in err
     with velocity.open(copy) as db:
         assert len(db["users"]) == 3

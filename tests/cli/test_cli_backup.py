@@ -1,4 +1,4 @@
-"""The commands backup, restore and repair, and commands beside a program that shares its directory."""
+"""The backup, restore and repair commands, and commands on a directory that a program shares."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from velocity.py.cli import main
 
 @pytest.fixture
 def run(tmp_path, capsys, monkeypatch):
-    """Run a command in the test's directory; (exit code, standard output, standard error)."""
+    """Run a command in the test's directory. Return (exit code, stdout, stderr)."""
     monkeypatch.chdir(tmp_path)
 
     def run(*arguments):
@@ -41,7 +41,7 @@ def test_backup_and_restore(filled, tmp_path):
     assert code == 0 and out.startswith("mon: 1,000 documents, ")
     assert filled("put", "users", "new", "{}", "-d", "data")[0] == 0
     code, out, _ = filled("backup", "tue", "--since", "mon", "-d", "data")
-    assert code == 0 and out.startswith("tue: 1 changes, ")
+    assert code == 0 and out.startswith("tue: 1 change, ")
     assert filled("verify", "-d", "tue") == (0, "ok: 1 records read\n", "")
     assert filled("restore", "mon", "tue", "-d", "again") == (0, "again: 1,001 documents\n", "")
     assert json.loads(filled("get", "users", "u7", "-d", "again")[1]) == {"n": 7}
@@ -63,7 +63,7 @@ def test_repair(filled, tmp_path):
     assert out == f"lost: {tmp_path}/data/MANIFEST\nmore: 1,000 documents\n"
 
 
-def test_commands_write_through_a_program_that_shares(filled, tmp_path):
+def test_commands_write_through_an_owner_only_with_share(filled, tmp_path):
     command = [sys.executable, "-m", "velocity", "put", "users", "a", '{"n": 1}', "-d", "data"]
     for share, code in ((False, 2), (True, 0)):
         with velocity.open(tmp_path / "data", share=share) as db:

@@ -1,4 +1,4 @@
-"""completion: the scripts do in each shell what they are for."""
+"""The completion scripts work in each shell."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def script(capsys):
     return script
 
 
-def offers(shell, script, text):
+def completions(shell, script, text):
     return subprocess.run(
         [shell, "-c", script + text],
         stdout=subprocess.PIPE,
@@ -39,16 +39,16 @@ def test_bash(script):
     }.items():
         line = f"velocity {words}"
         ask = f'COMP_WORDS=({line}); COMP_CWORD={len(line.split()) - 1}; _velocity; echo "${{COMPREPLY[@]}}"'
-        assert offers("bash", script("bash"), ask) == offered
+        assert completions("bash", script("bash"), ask) == offered
 
 
 @pytest.mark.skipif(shutil.which("fish") is None, reason="needs fish")
 def test_fish(script):
-    assert offers("fish", script("fish"), 'complete -C "velocity find --so"')[0] == "--sort"
-    assert "status" in offers("fish", script("fish"), 'complete -C "velocity st"')
-    assert "members" in offers("fish", script("fish"), 'complete -C "velocity cluster mem"')
+    assert completions("fish", script("fish"), 'complete -C "velocity find --so"')[0] == "--sort"
+    assert "status" in completions("fish", script("fish"), 'complete -C "velocity st"')
+    assert "members" in completions("fish", script("fish"), 'complete -C "velocity cluster mem"')
 
 
 @pytest.mark.skipif(shutil.which("zsh") is None, reason="needs zsh")
 def test_zsh(script):
-    assert offers("zsh", script("zsh"), 'echo "$_comps[velocity]"')
+    assert completions("zsh", script("zsh"), 'echo "$_comps[velocity]"')

@@ -1,4 +1,4 @@
-"""--json: every command that prints something prints JSON then, and nothing else."""
+"""With --json, every command that has output prints JSON and nothing else."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ import pytest
 from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
 
-# Those that print nothing, files that have formats of their own, and the others' own prompts.
-WITHOUT = {"cluster", "completion", "delete", "drop", "export", "shell"}
+# Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
+WITHOUT_JSON = {"cluster", "completion", "delete", "drop", "export", "shell"}
 
 PRINTING = {
     "status": (["status"], {"ok": True, "documents": 3, "collections": 1, "in_use": None}),
@@ -23,7 +23,7 @@ PRINTING = {
     "scan": (["scan", "users", "--limit", "1"], {"id": "u0", "fields": {"n": 0}}),
     "find": (["find", "users", '{"n": 2}'], {"id": "u2", "fields": {"n": 2}}),
     "count": (["count", "users", '{"n": {"$gt": 0}}'], {"count": 2}),
-    "query": (["query", "users", '[{"$count": "all"}]'], {"all": 3}),
+    "aggregate": (["aggregate", "users", '[{"$count": "all"}]'], {"all": 3}),
     "collections": (["collections"], {"name": "users", "documents": 3}),
     "backup": (["backup", "DIR/b.vdb"], {"documents": 3}),
     "restore": (["restore", "-d", "DIR/new", "DIR/saved.vdb"], {"documents": 3}),
@@ -49,18 +49,18 @@ def directory(tmp_path, monkeypatch, capfd):
 
 @pytest.mark.parametrize("command", PRINTING)
 def test_a_command_prints_json(command, directory, capfd):
-    arguments, wanted = PRINTING[command]
+    arguments, expected = PRINTING[command]
     arguments = [each.replace("DIR", str(directory)) for each in arguments]
     assert main([*arguments, "--json"]) == 0
     (line,) = capfd.readouterr().out.splitlines()
     found = json.loads(line)
     assert isinstance(found, dict) and found
-    assert {name: found.get(name) for name in wanted} == wanted
+    assert {name: found.get(name) for name in expected} == expected
 
 
-def test_certificates(directory, capfd):
+def test_init_certs_prints_json(directory, capfd):
     if shutil.which("openssl") is None:
-        pytest.skip("openssl makes them")
+        pytest.skip("needs openssl")
     made = directory / "certificates"
     assert main(["cluster", "init-certs", str(made), "n1", "--json"]) == 0
     assert json.loads(capfd.readouterr().out)["files"] == sorted(
@@ -68,8 +68,11 @@ def test_certificates(directory, capfd):
     )
 
 
-def test_no_command_was_forgotten():
-    commands = make_parser()._subparsers._group_actions[0].choices
-    assert set(commands) - WITHOUT == {*PRINTING, "serve"}  # tests/served/test_page.py starts that
-    for name in set(commands) - WITHOUT:
+def test_every_command_is_covered():
+    commands = make_parser().visible_commands
+    assert set(commands) - WITHOUT_JSON == {
+        *PRINTING,
+        "serve",
+    }  # tests/served/test_page.py runs serve
+    for name in set(commands) - WITHOUT_JSON:
         assert "--json" in commands[name]._option_string_actions, name

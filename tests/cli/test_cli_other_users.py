@@ -1,4 +1,4 @@
-"""Commands that write, run by root, leave a database that its owner goes on with."""
+"""After root runs a command that writes, the user who owns the database can still use it."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from support.processes.children import run_in_fork
 from velocity.py.cli import main
 
 SERVICE = 65534
-ROOTS = {
+ROOT_COMMANDS = {
     "put": ["put", "users", "b", "{}"],
     "delete": ["delete", "users", "a"],
     "compact": ["compact"],
     "import": ["import", "lines", "-c", "logs", "--auto-id"],
 }
 
-pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root, who can be two users")
+pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root to switch users")
 
 
 @pytest.fixture
 def directory(tmp_path, monkeypatch):
-    for place in [tmp_path, *tmp_path.parents]:  # those of pytest are root's alone
+    for place in [tmp_path, *tmp_path.parents]:  # only root can enter pytest's directories
         if "pytest" in str(place):
             place.chmod(0o755)
     monkeypatch.chdir(tmp_path)
@@ -42,10 +42,10 @@ def call(directory, user, *arguments):
     assert run_in_fork(work) == ""
 
 
-@pytest.mark.parametrize("name", ROOTS)
-def test_the_owner_goes_on_after_root_wrote(name, directory):
+@pytest.mark.parametrize("name", ROOT_COMMANDS)
+def test_owning_user_can_write_after_root(name, directory):
     call(directory, SERVICE, "put", "users", "a", "{}")
-    call(directory, 0, *ROOTS[name])
+    call(directory, 0, *ROOT_COMMANDS[name])
     call(directory, SERVICE, "put", "users", "c", "{}")
     call(directory, 0, "get", "users", "c")
     call(directory, SERVICE, "compact")
@@ -53,6 +53,6 @@ def test_the_owner_goes_on_after_root_wrote(name, directory):
     assert found == {(SERVICE, 0o644)}
 
 
-def test_a_database_that_root_made_in_the_services_directory(directory):
+def test_service_user_can_write_to_a_database_that_root_created(directory):
     call(directory, 0, "put", "users", "a", "{}")
     call(directory, SERVICE, "put", "users", "a", "{}")

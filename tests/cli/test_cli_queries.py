@@ -1,4 +1,4 @@
-"""find, count, query, collections, drop: lines in a pipe, tables on a terminal."""
+"""find, count, aggregate, collections and drop: JSON lines in a pipe, tables on a terminal."""
 
 from __future__ import annotations
 
@@ -65,24 +65,26 @@ def test_collections_and_drop(data, capsys):
     assert capsys.readouterr().out == "jobs\nusers\n"
     assert main(["drop", "users", "--yes"]) == 0
     assert main(["drop", "users", "--yes"]) == 1
-    assert "there is no collection 'users'; there is jobs" in capsys.readouterr().err
+    assert (
+        "collection 'users' does not exist. Existing collections: jobs" in capsys.readouterr().err
+    )
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "message"),
     [
-        (["find", "users", "{n: 1}"], "not JSON"),
+        (["find", "users", "{n: 1}"], "invalid JSON"),
         (["find", "users", '{"$near": 1}'], "$near"),
-        (["query", "users", "{}"], "a pipeline is a JSON array"),
+        (["query", "users", "{}"], "the pipeline must be a JSON array, got dict"),
         (["query", "users", '["$match"]'], "stage 0"),
-        (["drop", "users"], "Say so with --yes"),
+        (["drop", "users"], "Pass --yes to confirm"),
     ],
 )
-def test_bad_input(data, capsys, monkeypatch, arguments, says):
+def test_bad_input(data, capsys, monkeypatch, arguments, message):
     monkeypatch.setattr(sys, "stdin", None)
     assert main(arguments) == 2
     out, err = capsys.readouterr()
-    assert out == "" and err.count("\n") == 1 and says in err
+    assert out == "" and err.count("\n") == 1 and message in err
 
 
 def test_tables_on_a_terminal(data):
@@ -93,9 +95,9 @@ def test_tables_on_a_terminal(data):
         "──  ─  ────",
         "u0  0  東京",
         "u1  1  Oslo",
-        "2 of 6: --limit shows more",
+        "showing 2 of 6. Use --limit for more",
     ]
-    assert on_terminal("find", "users", '{"n": 9}')[1] == "nothing found\n"
+    assert on_terminal("find", "users", '{"n": 9}')[1] == "no results\n"
     text = on_terminal("collections")[1]
     assert [line.split() for line in text.splitlines()[2:]] == [
         ["jobs", "0", "local"],
@@ -104,7 +106,7 @@ def test_tables_on_a_terminal(data):
     assert on_terminal("find", "users", '{"n": 1}', "--json")[1].startswith('{"id": "u1"')
 
 
-def test_dropping_asks_on_a_terminal(data):
+def test_drop_prompts_on_a_terminal(data):
     code, text = on_terminal("drop", "users", answer=b"n\n")
     assert (code, "drop 'users' with 6 documents? [y/N]" in text) == (2, True)
     assert on_terminal("drop", "users", answer=b"y\n")[0] == 0
@@ -112,7 +114,7 @@ def test_dropping_asks_on_a_terminal(data):
         assert db.list_collections() == ["jobs"]
 
 
-def test_text_of_users_does_not_steer_the_terminal(capsys):
+def test_control_characters_are_escaped(capsys):
     assert one_line("a\x1b[2Jb\x9b\u202ec\n東") == "a\\x1b[2Jb\\x9b\\u202ec\\n東"
     assert width_of("東e\u0301x") == 4
 
@@ -124,6 +126,6 @@ def test_tables_are_never_wider_than_the_terminal(capsys, monkeypatch):
         print_table(["one", "two", "three"], rows)
         *table, last = capsys.readouterr().out.splitlines()
         assert len(table) >= 3
-        if not last.startswith("no room"):
+        if not last.startswith("columns not shown"):
             table.append(last)
         assert max(map(width_of, table)) <= columns

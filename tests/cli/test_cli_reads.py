@@ -1,4 +1,4 @@
-"""Commands that read write no file: one run by root leaves its owner's database as it was."""
+"""Read commands write no file, so root can run them without changing another user's database."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_no_file_is_written(name, directory, tmp_path, monkeypatch, capsys):
     assert state(directory) == before
 
 
-def test_a_directory_that_may_not_be_read(directory, capsys):
+def test_unreadable_directory_reports_permission_denied(directory, capsys):
     directory.chmod(0)
     for place in directory.parents:
         if place != place.parent and place.stat().st_uid == os.getuid():
@@ -52,7 +52,7 @@ def test_a_directory_that_may_not_be_read(directory, capsys):
         for command in COMMANDS.values():
             assert main([*command, "-d", str(directory)]) != 0
             error = capsys.readouterr().err
-            assert "Permission denied" in error and "no database" not in error, error
+            assert "Permission denied" in error and "database not found" not in error, error
 
     assert run_in_fork(attempt) == ""
     directory.chmod(0o755)

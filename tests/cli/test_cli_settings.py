@@ -144,11 +144,11 @@ def test_a_config_file_with_a_byte_order_mark(encoding):
 
 
 def test_an_error_names_the_file_only_if_the_setting_is_from_it():
-    with pytest.raises(ConfigError, match="^f.toml: colour: unknown setting"):
+    with pytest.raises(ConfigError, match="^f.toml: unknown setting 'colour'"):
         serve_config("colour = 1", "-d", "data")
     with pytest.raises(ConfigError, match="^data_dir"):
         serve_config("", "-d", "a\0")
-    with pytest.raises(ConfigError, match="not empty"):
+    with pytest.raises(ConfigError, match="must be a non-empty path"):
         serve_config(None, "-d", "data", "--config", "")
 
 

@@ -1,4 +1,4 @@
-"""shell: what a line means, what Tab offers, and the prompt on a terminal."""
+"""The shell: line parsing, tab completion and the interactive prompt."""
 
 from __future__ import annotations
 
@@ -41,27 +41,27 @@ def data(tmp_path, monkeypatch):
         ("", []),
     ],
 )
-def test_words_of_a_line(line, words):
+def test_split_into_words(line, words):
     assert split(line) == words
 
 
 @pytest.mark.parametrize("line", ["find users {a: 1}", "get users 'a", '["', "[" * 100_000])
-def test_lines_that_mean_nothing(line):
+def test_split_rejects_malformed_lines(line):
     with pytest.raises(InputError):
         split(line)
 
 
-def test_a_file_of_commands(data, monkeypatch, capsys):
-    said = 'put users c {"n": 3}\nnonsense\nshell\ncount users {"n": 3}\nget users \'a b\'\nfind none\nexit\ncount users\n'
-    monkeypatch.setattr(sys, "stdin", io.StringIO(said))
+def test_commands_from_stdin(data, monkeypatch, capsys):
+    commands = 'put users c {"n": 3}\nnonsense\nshell\ncount users {"n": 3}\nget users \'a b\'\nfind none\nexit\ncount users\n'
+    monkeypatch.setattr(sys, "stdin", io.StringIO(commands))
     assert main(["shell"]) == 1
     out, err = capsys.readouterr()
     assert out.split() == ["1", "1", "{", '"n":', "1", "}"]
-    assert err.splitlines()[0] == "there is no 'nonsense' here: help lists the commands"
-    assert "there is no collection 'none'" in err.splitlines()[-1]
+    assert err.splitlines()[0] == "unknown command 'nonsense'. Type 'help' to list the commands"
+    assert "collection 'none' does not exist" in err.splitlines()[-1]
 
 
-def test_a_prompt_with_tab_and_history(data, tmp_path):
+def test_prompt_has_tab_completion_and_history(data, tmp_path):
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "velocity", "shell"]
     with Program(command, stdin=theirs, stdout=theirs, stderr=theirs) as shell:

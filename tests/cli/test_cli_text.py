@@ -1,4 +1,4 @@
-"""Values as JSON and back: nothing is lost, nothing is mistaken."""
+"""Values convert to JSON and back without loss or ambiguity."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_round_trip(value):
     assert from_plain(to_plain(value, binary=True)) == value
 
 
-def test_forms():
+def test_json_forms_of_special_values():
     assert json.loads(dump_json(b"\x00\xff")) == {"$bytes": "AP8="}
     time = datetime(2024, 2, 29, 12, 0, 0, 5, tzinfo=EAST)
     assert json.loads(dump_json(time)) == {"$time": "2024-02-29T12:00:00.000005+05:30"}
@@ -55,26 +55,26 @@ def test_forms():
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "message"),
     [
-        ("{", "not JSON"),
-        ("", "not JSON"),
-        ("[" * 100_000, "not JSON"),
-        ('{"$bytes": "?"}', r"\$bytes: '\?' cannot be read"),
+        ("{", "invalid JSON"),
+        ("", "invalid JSON"),
+        ("[" * 100_000, "invalid JSON"),
+        ('{"$bytes": "?"}', r"invalid \$bytes value '\?'"),
         ('{"$bytes": 5}', r"\$bytes"),
-        ('{"$time": "yesterday"}', r"\$time: 'yesterday'"),
+        ('{"$time": "yesterday"}', r"invalid \$time value 'yesterday'"),
         ('{"$time": "2024-02-29T12:00:00"}', r"\$time"),
         ('{"$time": null}', r"\$time"),
         ('{"$float": "much"}', r"\$float"),
         ('{"$object": 5}', r"\$object"),
     ],
 )
-def test_what_cannot_be_read(text, says):
-    with pytest.raises(InputError, match=says):
+def test_invalid_json_is_rejected(text, message):
+    with pytest.raises(InputError, match=message):
         load_json(text)
 
 
 @pytest.mark.parametrize("text", ["[]", "5", '"x"', "null", '{"$bytes": ""}'])
-def test_a_document_is_an_object(text):
+def test_document_must_be_an_object(text):
     with pytest.raises(InputError, match="JSON object"):
         load_fields(text)

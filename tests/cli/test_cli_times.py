@@ -1,4 +1,4 @@
-"""Times in text: each spelling of ISO 8601 with an offset, alike on every Python."""
+"""Every ISO 8601 form with a UTC offset parses the same way on every Python version."""
 
 from datetime import datetime, timedelta, timezone
 
@@ -36,6 +36,6 @@ def test_fractions_of_any_length(fraction, microseconds, zone):
     "text",
     ["", "2026-05-01", "2026-05-01T12:00:00", "2026-05-01T12:00:00.Z", "2026-13-01T00:00:00Z"],
 )
-def test_what_is_no_time(text):
+def test_invalid_datetime_is_rejected(text):
     with pytest.raises(ValueError):
         parse_time(text)

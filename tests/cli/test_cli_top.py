@@ -1,4 +1,4 @@
-"""top: rates between two looks, in lines and on a terminal."""
+"""top: rates between two refreshes, as JSON lines and on a terminal."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from velocity.py.cli import main
 from velocity.py.cli.admin import top
 
 
-def test_lines_in_a_pipe(tmp_path, capsys, monkeypatch):
+def test_json_lines_in_a_pipe(tmp_path, capsys, monkeypatch):
     with velocity.open(tmp_path / "data", storage_mode="persistent", share=True) as db:
         jobs = db.create_collection("jobs")
         db.create_collection("quiet")
@@ -29,16 +29,16 @@ def test_a_storage_backend_has_no_rates(tmp_path, capsys):
     assert "does not support top" in capsys.readouterr().err
 
 
-def test_a_screen(tmp_path, capsys, monkeypatch):
+def test_screen_on_a_terminal(tmp_path, capsys, monkeypatch):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         db.create_collection("jobs").put("a", {})
     monkeypatch.setattr(top, "on_terminal", lambda: True)
     assert main(["top", "-d", str(tmp_path / "data"), "--count", "1", "--every", "0"]) == 0
     out = capsys.readouterr().out
-    assert out.startswith("\x1b[H\x1b[J") and "all is well" in out and "jobs" in out
+    assert out.startswith("\x1b[H\x1b[J") and "  healthy" in out and "jobs" in out
 
 
-def test_ctrl_c_ends_it_well(tmp_path, monkeypatch):
+def test_ctrl_c_exits_with_0(tmp_path, monkeypatch):
     velocity.open(tmp_path / "data", storage_mode="persistent").close()
 
     def interrupted(seconds):

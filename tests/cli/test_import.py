@@ -1,4 +1,4 @@
-"""import: files as people save them, nothing lost without a word, and how to go on after an end."""
+"""import: JSON as other programs write it, reporting of skipped data, and resuming."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ROOT = Path(velocity.__file__).parents[1]
 
 @pytest.fixture
 def load(tmp_path, capsys, monkeypatch):
-    """Import a text or bytes; (exit code, standard output, standard error)."""
+    """Import a string or bytes. Return (exit code, stdout, stderr)."""
     monkeypatch.setenv("VELOCITY_DATA_DIR", str(tmp_path / "data"))
     file = tmp_path / "file"
 
@@ -50,27 +50,27 @@ def stored(tmp_path):
     return stored
 
 
-def test_repeated_ids_are_said_and_counted(load, stored):
+def test_repeated_ids_are_reported_and_counted(load, stored):
     lines = '{"sku": "a", "n": 1}\n{"sku": "a", "n": 2}\n{"sku": "b", "n": 3}\n'
     code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
     assert (code, out) == (0, "2 documents imported\n")
-    assert "3 lines are 2 documents" in err and "line 2, id 'a'" in err
+    assert "1 of 3 lines repeat an earlier id" in err and "line 2, id 'a'" in err
     assert stored("stock")["a"]["n"] == 2
     code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
     assert (code, out) == (0, "2 documents imported\n")
-    assert "3 lines are 2 documents" in err and "2 replaced documents that the database had" in err
+    assert "1 of 3 lines repeat an earlier id" in err and "existing documents replaced: 2\n" in err
 
 
-def test_repeated_ids_far_apart_are_known_from_documents_that_were_there(load):
+def test_repeated_ids_are_counted_separately_from_replaced_documents(load):
     load("\n".join(json.dumps({"id": n}) for n in range(2000)), "-c", "c", "--id-field", "id")
     lines = [json.dumps({"id": n % 2500}) for n in range(5000)]
     code, out, err = load("\n".join(lines), "-c", "c", "--id-field", "id")
     assert (code, out) == (0, "2500 documents imported\n")
-    assert "2500 took the place" in err and "line 2501, id '0'" in err
-    assert "2000 replaced documents that the database had" in err
+    assert "2500 of 5000 lines repeat an earlier id" in err and "line 2501, id '0'" in err
+    assert "existing documents replaced: 2000\n" in err
 
 
-def test_the_option_names_the_collection_whatever_the_lines_say(load, stored):
+def test_collection_option_overrides_the_records(load, stored):
     line = '{"collection": "users", "id": "u1", "fields": {"name": "%s"}}\n'
     assert load(line % "live")[0] == 0
     assert load(line % "from the backup", "-c", "restored") == (0, "1 documents imported\n", "")
@@ -87,22 +87,22 @@ def test_the_option_names_the_collection_whatever_the_lines_say(load, stored):
     [
         ('{"id": "rec1", "createdTime": "2024-05-01", "fields": {"Name": "Anna"}}', "createdTime"),
         ('{"id": "10001", "fields": {"summary": "Printer on fire"}, "key": "EX-1"}', "key"),
-        ('{"id": "a", "fields": {"n": 1, "n": 2}}', "'n' is there twice"),
+        ('{"id": "a", "fields": {"n": 1, "n": 2}}', "duplicate field 'n'"),
     ],
 )
-def test_what_would_be_lost_is_refused(line, name, load, stored):
+def test_records_that_would_lose_data_are_rejected(line, name, load, stored):
     code, out, err = load(line, "-c", "records")
     assert (code, out) == (2, "")
     assert "line 1" in err and name in err
 
 
-def test_a_line_with_fields_can_be_the_document(load, stored):
+def test_id_field_imports_the_entire_record(load, stored):
     line = {"id": "rec1", "createdTime": "2024-05-01T10:00:00.000Z", "fields": {"Name": "Anna"}}
     assert load(json.dumps(line), "-c", "records", "--id-field", "id")[0] == 0
     assert stored("records") == {"rec1": line}
 
 
-def test_ids_that_are_numbers_and_values_of_mongodb(load, stored):
+def test_integer_ids_and_mongodb_extended_json(load, stored):
     lines = [
         {"_id": 1, "at": {"$date": "2009-04-01T00:00:00.000-0700"}},
         {"_id": {"$oid": "53c2ae8528d75d572c06adaf"}, "n": {"$numberLong": "5"}},
@@ -134,35 +134,42 @@ def test_ids_that_are_numbers_and_values_of_mongodb(load, stored):
 
 
 @pytest.mark.parametrize(
-    ("value", "says"),
+    ("value", "message"),
     [
-        ('{"$numberDecimal": "1.2.3"}', "$numberDecimal: '1.2.3' cannot be read"),
+        ('{"$numberDecimal": "1.2.3"}', "invalid $numberDecimal value '1.2.3'"),
         ('{"$numberDecimal": "12345678901234567.891"}', "12345678901234567.891 has more digits"),
-        ('{"$regularExpression": {"pattern": "a", "options": ""}}', "$regularExpression: "),
+        (
+            '{"$regularExpression": {"pattern": "a", "options": ""}}',
+            "invalid $regularExpression value",
+        ),
     ],
 )
-def test_values_of_mongodb_that_documents_do_not_have(value, says, load):
+def test_unsupported_mongodb_values_are_rejected(value, message, load):
     code, _, err = load('{"_id": 1, "v": ' + value + "}", "-c", "c", "--id-field", "_id")
-    assert code == 2 and f"line 1: {says}" in err
+    assert code == 2 and f"line 1: {message}" in err
 
 
 @pytest.mark.parametrize(
-    ("line", "says"),
-    [('{"n": 1}', "no field 'id', but 'n'"), ('{"id": 1.5}', "1.5"), ('{"id": true}', "True")],
+    ("line", "message"),
+    [
+        ('{"n": 1}', "id field 'id' not found. The document's fields are: 'n'"),
+        ('{"id": 1.5}', "1.5"),
+        ('{"id": true}', "True"),
+    ],
 )
-def test_what_is_no_id(line, says, load):
+def test_missing_or_invalid_id_is_rejected(line, message, load):
     code, _, err = load(line, "-c", "c", "--id-field", "id")
-    assert code == 2 and says in err
+    assert code == 2 and message in err
 
 
 @pytest.mark.parametrize("ids", [["A-7", 12], [12, "A-7"]])
-def test_ids_are_texts_or_numbers_and_not_both(ids, load):
+def test_mixed_string_and_integer_ids_are_rejected(ids, load):
     lines = "\n".join(json.dumps({"sku": id}) for id in ids)
     code, _, err = load(lines, "-c", "c", "--id-field", "sku")
     assert code == 2 and "line 2" in err and ".sku |= tostring" in err
 
 
-def test_an_expiry_is_the_same_time_again(load, tmp_path):
+def test_expiry_round_trips_exactly(load, tmp_path):
     lines = [
         {
             "collection": "s",
@@ -178,7 +185,7 @@ def test_an_expiry_is_the_same_time_again(load, tmp_path):
     assert sorted((tmp_path / "copy").read_text().splitlines()) == sorted(text.splitlines())
 
 
-def test_what_scan_writes_is_read(load, capsys):
+def test_output_of_scan_and_get_can_be_imported(load, capsys):
     main(["put", "u", "x", '{"n": 1}', "--ttl", "3600"])
     capsys.readouterr()
     main(["scan", "u", "--meta"])
@@ -191,10 +198,10 @@ def test_what_scan_writes_is_read(load, capsys):
         assert json.loads(capsys.readouterr().out)["expires"] == json.loads(line)["expires"]
 
 
-def test_what_has_expired_is_counted(load):
+def test_expired_documents_are_counted(load):
     line = {"collection": "c", "id": "a", "fields": {}, "expires": "2001-01-01T00:00:00Z"}
-    says = "velocity import: 1 were left out, since they have expired\n"
-    assert load(json.dumps(line)) == (0, "0 documents imported\n", says)
+    message = "velocity import: expired documents skipped: 1\n"
+    assert load(json.dumps(line)) == (0, "0 documents imported\n", message)
 
 
 DOCUMENTS = [{"id": "a", "text": "Åse, [日本]\r\n\\"}, {"id": "b", "deep": [{"n": [1.5, None]}]}]
@@ -214,37 +221,46 @@ SAVED = {
 
 
 @pytest.mark.parametrize("name", SAVED)
-def test_a_file_however_it_was_saved(name, load, stored):
+def test_json_layouts_and_encodings(name, load, stored):
     assert load(SAVED[name](), "-c", "c", "--id-field", "id") == (0, "2 documents imported\n", "")
     assert list(stored("c").values()) == DOCUMENTS
 
 
 UNREADABLE = {
-    "words": (b"id name\n1 Jo\n", "line 1: not JSON: a document begins with {, not with 'id name'"),
-    "cut": (b'{"id": "a"}\n{"id": "b', "line 2: not JSON: the text ends inside a document (1 "),
+    "words": (
+        b"id name\n1 Jo\n",
+        "line 1: invalid JSON: a document must start with '{', got 'id name'",
+    ),
+    "cut": (b'{"id": "a"}\n{"id": "b', "line 2: invalid JSON: the document is incomplete (1 "),
     "a line cut": (
         b'{"id": "a"\n{"id": "b"}\n',
-        "line 1: not JSON: Expecting ',' delimiter in line 2",
+        "line 1: invalid JSON: Expecting ',' delimiter in line 2",
     ),
-    "latin": (b'{"id": "a"}\n{"id": "\xe9"}\n', "line 2: the text is not UTF-8"),
-    "zip": (b"PK\x03\x04....", "compressed with zip"),
-    "msgpack": (b"\x83\xa2id\xa1a", "line 1: not msgpack: the file ends inside an object"),
-    "cut gzip": (gzip.compress(b'{"id": "a"}' * 50)[:-12], "compressed file is damaged"),
+    "latin": (b'{"id": "a"}\n{"id": "\xe9"}\n', "line 2: the file is not valid UTF-8"),
+    "zip": (b"PK\x03\x04....", "zip archives are not supported"),
+    "msgpack": (b"\x83\xa2id\xa1a", "line 1: invalid msgpack: the file ends inside an object"),
+    "cut gzip": (
+        gzip.compress(b'{"id": "a"}' * 50)[:-12],
+        "compressed file is truncated or corrupt",
+    ),
     "comma missing": (
         b'[{"id": "a"} {"id": "b"}]',
-        "line 1, document 2: not JSON: a comma is missing",
+        "line 1, document 2: invalid JSON: missing comma",
     ),
-    "comma too many": (b'[{"id": "a"},]', "a document is missing between ',' and ']'"),
-    "second of a line": (b'[{"id": "a"}, 5]', "line 1, document 2: an object is wanted, not int"),
+    "comma too many": (b'[{"id": "a"},]', "expected a document before ']'"),
+    "second of a line": (
+        b'[{"id": "a"}, 5]',
+        "line 1, document 2: a document must be an object, got int",
+    ),
 }
 
 
 @pytest.mark.parametrize("name", UNREADABLE)
-def test_a_file_that_cannot_be_read_says_why(name, load):
-    data, says = UNREADABLE[name]
+def test_unreadable_file_reports_the_cause(name, load):
+    data, message = UNREADABLE[name]
     code, out, err = load(data, "-c", "c", "--id-field", "id")
     assert (code, out) == (2, "")
-    assert says in err and len(err.splitlines()) == 1
+    assert message in err and len(err.splitlines()) == 1
 
 
 values = st.recursive(
@@ -256,7 +272,7 @@ values = st.recursive(
 
 @pytest.mark.slow
 @given(st.lists(st.dictionaries(st.text(), values)), st.sampled_from([None, 1]), st.integers(1, 40))
-def test_values_are_found_wherever_a_read_ends(documents, indent, chunk):
+def test_parsing_is_independent_of_chunk_boundaries(documents, indent, chunk):
     class Slow(io.BytesIO):
         def read1(self, size=-1):
             return super().read1(chunk)
@@ -267,12 +283,12 @@ def test_values_are_found_wherever_a_read_ends(documents, indent, chunk):
         assert [value for _, value in json_values.values(file)] == documents
 
 
-def run_and_end(tmp_path, signal, *arguments):
-    """Run a command in a process that gets a signal once 3,000 documents are dealt with."""
+def run_and_signal(tmp_path, signal, *arguments):
+    """Run a command in a process that gets a signal after 3,000 documents."""
     code = (
         "import os, signal, sys\n"
         "from velocity.py.cli import main; from velocity.py.cli.common import console\n"
-        # Where tests run in the background these may be ignored.
+        # These signals may be ignored when the tests run in the background.
         "signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         "def show(self, count):\n"
@@ -288,51 +304,51 @@ def test_a_killed_import_can_be_repeated(tmp_path, load, stored, capsys):
     file = tmp_path / "lines"
     file.write_text("".join(f'{{"n": {n}}}\n' for n in range(5000)))
     arguments = ["import", file, "-c", "logs", "--auto-id"]
-    assert run_and_end(tmp_path, 9, *arguments).returncode == -9
+    assert run_and_signal(tmp_path, 9, *arguments).returncode == -9
     assert len(stored("logs")) == 3000
     assert main(list(map(str, arguments))) == 0
     assert capsys.readouterr().out == "5000 documents imported\n"
     assert [fields["n"] for fields in stored("logs").values()] == list(range(5000))
-    assert main(list(map(str, arguments))) == 0  # one that was done is another import
+    assert main(list(map(str, arguments))) == 0  # repeating a finished import adds new documents
     assert len(stored("logs")) == 10_000
     assert not list((tmp_path / "data").glob("import-*"))
 
 
-def test_an_import_that_stops_says_how_to_go_on(tmp_path, load, stored):
+def test_failed_import_reports_how_to_resume(tmp_path, load, stored):
     lines = [f'{{"n": {n}}}' for n in range(1500)]
     lines[1200] = "{"
     code, _, err = load("\n".join(lines), "-c", "logs", "--auto-id")
     assert code == 2 and "line 1201" in err
-    assert err.endswith("(1200 documents imported); go on with --skip 1200\n")
+    assert err.endswith("(1200 documents imported). Resume with --skip 1200\n")
     lines[1200] = '{"n": 1200}'
     assert load("\n".join(lines), "-c", "logs", "--auto-id", "--skip", "1200")[0] == 0
     assert sorted(fields["n"] for fields in stored("logs").values()) == list(range(1500))
 
 
-def test_an_import_that_is_ended_says_how_to_go_on(tmp_path):
+def test_terminated_import_reports_how_to_resume(tmp_path):
     lines = "".join(f'{{"n": {n}}}\n' for n in range(5000))
     (tmp_path / "lines").write_text(lines)
     arguments = ["import", tmp_path / "lines", "-c", "logs", "--auto-id"]
-    done = run_and_end(tmp_path, 15, *arguments)
+    done = run_and_signal(tmp_path, 15, *arguments)
     assert done.returncode == 143
-    assert "(3000 documents imported); go on with --skip 3000" in done.stderr
+    assert "(3000 documents imported). Resume with --skip 3000" in done.stderr
     assert len(done.stderr.splitlines()) == 1
 
 
 @pytest.mark.parametrize("signal", [1, 2, 15])
-def test_an_export_that_is_ended_leaves_nothing(signal, tmp_path, load):
+def test_terminated_export_leaves_no_file(signal, tmp_path, load):
     assert load("".join(f'{{"n": {n}}}\n' for n in range(4000)), "-c", "logs", "--auto-id")[0] == 0
     (tmp_path / "out").mkdir()
-    done = run_and_end(tmp_path, signal, "export", "-o", tmp_path / "out" / "all")
+    done = run_and_signal(tmp_path, signal, "export", "-o", tmp_path / "out" / "all")
     assert (done.returncode, done.stderr) == (128 + signal, "")
     assert os.listdir(tmp_path / "out") == []
 
 
-def test_going_on_with_insert_only_counts_what_was_there(load):
+def test_resuming_with_insert_only_counts_existing_documents(load):
     lines = [f'{{"id": "u{n}"}}\n' for n in range(2500)]
     options = ("-c", "users", "--id-field", "id", "--insert-only")
     assert load("".join(lines[:2100]), *options) == (0, "2100 documents imported\n", "")
     code, out, err = load("".join([*lines, lines[-1]]), *options)
     assert (code, out) == (0, "400 documents imported\n")
-    assert "2100 were left out: the database has documents with their ids" in err
-    assert "1 were left out for an earlier one with the same id" in err
+    assert "documents skipped because their id exists: 2100\n" in err
+    assert "1 of 401 lines repeat an earlier id" in err and "The first document" in err

@@ -65,7 +65,7 @@ def test_every_truncation_of_two_streams(format, ending):
 
 
 @pytest.mark.parametrize("ending", COMPRESS)
-def test_what_follows_a_stream(ending):
+def test_only_padding_or_another_stream_may_follow_a_stream(ending):
     stream = COMPRESS[ending](CONTENTS["jsonl"])
     assert documents(stream + bytes(8) + stream + bytes(4), "-") == DOCUMENTS * 2
     assert documents(stream + b"x" + stream[1:], "-") is None
@@ -90,7 +90,7 @@ def test_skippable_zstd_frames():
 
 
 @pytest.mark.parametrize("format", ["jsonl", "msgpack", "bson"])
-def test_documents_before_the_damage_are_stored(format, tmp_path, monkeypatch, capsys):
+def test_documents_before_the_corruption_are_stored(format, tmp_path, monkeypatch, capsys):
     stream = zstd.compress(CONTENTS[format])
     reader, writer = os.pipe()
     with open(writer, "wb") as pipe:
@@ -99,7 +99,9 @@ def test_documents_before_the_damage_are_stored(format, tmp_path, monkeypatch, c
         monkeypatch.setattr(sys, "stdin", stdin)
         assert main(["import", "-d", str(tmp_path), "-c", "c", "--id-field", "id"]) == 2
     error = capsys.readouterr().err
-    assert "the compressed file is damaged" in error and "(6 documents imported)" in error
+    assert (
+        "the compressed file is truncated or corrupt" in error and "(6 documents imported)" in error
+    )
 
 
 @pytest.mark.parametrize("format", ["parquet", "arrow", "arrow stream"])
@@ -132,7 +134,7 @@ def test_truncated_sqlite(tmp_path):
     assert documents(b"", "file.sqlite") is None
 
 
-def test_damaged_workbook():
+def test_corrupt_workbook():
     book, file, damaged = openpyxl.Workbook(), io.BytesIO(), io.BytesIO()
     for row in [("id", "name"), *(tuple(each.values()) for each in DOCUMENTS)]:
         book.active.append(row)

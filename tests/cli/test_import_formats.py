@@ -1,4 +1,4 @@
-"""import: tables and typed files as people, spreadsheets and other databases save them."""
+"""import and export of tables and typed files, as spreadsheets and other databases write them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ UTC = dt.timezone.utc
 
 @pytest.fixture
 def load(tmp_path, capsys, monkeypatch):
-    """Import a text or bytes; (exit code, standard output, standard error)."""
+    """Import a string or bytes. Return (exit code, stdout, stderr)."""
     monkeypatch.setenv("VELOCITY_DATA_DIR", str(tmp_path / "data"))
 
     def load(data, *options, name="file"):
@@ -43,16 +43,16 @@ def load(tmp_path, capsys, monkeypatch):
 
 @pytest.fixture
 def rows(tmp_path, load):
-    """Import a file whose documents have an `id`; the documents in order."""
+    """Import a file whose documents have an `id`. Return the documents in order."""
 
-    def rows(data, *options, name="file", says=""):
+    def rows(data, *options, name="file", message=""):
         code, _, err = load(data, "--id-field", "id", *options, name=name)
         notes = [
             note
             for note in err.splitlines()
-            if not re.search("replaced documents|stays text", note)
+            if not re.search("existing documents replaced|is imported as strings", note)
         ]
-        assert (code, notes) == (0, [f"velocity import: {says}"] if says else [])
+        assert (code, notes) == (0, [f"velocity import: {message}"] if message else [])
         with velocity.open(tmp_path / "data") as db:
             return [document.fields for document in db["c"].scan()]
 
@@ -73,7 +73,7 @@ SAVED = {
     "bars": CLEAN.replace(",", "|").encode(),
     "old line ends": CLEAN.replace("\n", "\r").encode(),
     "quoted": ('"id","name","age","city"\n"1","Anna","30","Oslo"\n"2","Bo","41","Århus"').encode(),
-    "a space behind each comma": CLEAN.replace(",", ", ").encode(),
+    "a space after each comma": CLEAN.replace(",", ", ").encode(),
     "empty rows": CLEAN.replace("\n", "\n\n,,,\n").encode(),
     "empty columns": CLEAN.replace("\n", ",,\n").encode(),
     "gzip": gzip.compress(CLEAN.encode()),
@@ -84,37 +84,41 @@ SAVED = {
 
 
 @pytest.mark.parametrize("saved", SAVED)
-def test_a_table_however_it_was_saved(saved, rows):
+def test_csv_dialects_encodings_and_compression(saved, rows):
     assert rows(SAVED[saved]) == DOCUMENTS
 
 
-def test_a_title_above_the_names(rows):
+def test_title_rows_above_the_header_are_skipped(rows):
     title = "Members of the club,,,\nprinted on Monday,,,\n,,,\n"
-    says = "rows left out above the names of the columns: 2"
-    assert rows(title + CLEAN, says=says) == DOCUMENTS
+    message = "skipped 2 rows above the header"
+    assert rows(title + CLEAN, message=message) == DOCUMENTS
 
 
-def test_a_table_without_names(load, rows):
+def test_table_without_header_requires_the_header_option(load, rows):
     body = CLEAN.split("\n", 1)[1]
     code, _, err = load(body, "--id-field", "id")
-    assert code == 2 and "line 1: '1' stands where a column's name is wanted" in err
+    assert code == 2 and "line 1: expected a column name, got '1'" in err
     assert rows(body, "--header", "id,name,age,city") == DOCUMENTS
 
 
-def test_ids_as_spreadsheets_write_them(load, tmp_path):
+def test_float_ids_from_spreadsheets_become_integers(load, tmp_path):
     assert load("ID,N\n1.0,a\n2.0,b\n", "--id-field", "id")[0] == 0
     with velocity.open(tmp_path / "data") as db:
         assert list(db["c"]) == ["1", "2"]
 
 
-def test_the_code_page_is_asked_for(load, rows):
+def test_non_utf8_file_requires_the_encoding_option(load, rows):
     code, _, err = load(CLEAN.encode("windows-1252"), "--id-field", "id")
-    assert code == 2 and "line 3: the text is not UTF-8" in err and "--encoding windows-1252" in err
+    assert (
+        code == 2
+        and "line 3: the file is not valid UTF-8" in err
+        and "--encoding windows-1252" in err
+    )
     assert rows(CLEAN.encode("windows-1252"), "--encoding", "windows-1252") == DOCUMENTS
 
 
 CELLS = {
-    "whole": (["0", "-12", "9007199254740993"], [0, -12, 9007199254740993]),
+    "integers": (["0", "-12", "9007199254740993"], [0, -12, 9007199254740993]),
     "with zeros": (["0150", "7030"], ["0150", "7030"]),
     "telephone": (["+4791234567", "12"], ["+4791234567", "12"]),
     "too long": (["12345678901234567890", "1"], ["12345678901234567890", "1"]),
@@ -123,20 +127,20 @@ CELLS = {
     "points alone": ([".5", "-.25", "2"], [0.5, -0.25, 2.0]),
     "three decimals": (["1.234", "20.5"], [1.234, 20.5]),
     "thousands": (['"1,234,567"', "5"], [1234567.0, 5.0]),
-    "whole numbers that floats do not keep": (
+    "integers that floats do not keep": (
         ["9007199254740993", "0.5", "1.5E+300"],
         [9007199254740993, 0.5, 1.5e300],
     ),
     "long thousands": (['"9,007,199,254,740,993"', "0.5"], [9007199254740993, 0.5]),
     "exponents of codes": (["12E5", "13"], ["12E5", "13"]),
     "powers": (["5E-01", "-2.5E+00", "1E+12"], [0.5, -2.5, 1e12]),
-    "powers among whole numbers": (["5E-01", "7"], [0.5, 7.0]),
+    "powers among integers": (["5E-01", "7"], [0.5, 7.0]),
     "powers alone": (["5E-01", "1E+12"], ["5E-01", "1E+12"]),
-    "infinities among whole numbers": (["-inf", "7"], [float("-inf"), 7.0]),
+    "infinities among integers": (["-inf", "7"], [float("-inf"), 7.0]),
     "signs as typeset, and wide digits": (["\u22123.25", "１２３４．５"], [-3.25, 1234.5]),
     "brackets alone": (["(3)", "(4)"], ["(3)", "(4)"]),
     "since a year": (["2015", "2019-"], ["2015", "2019-"]),
-    "truth": (["true", "FALSE"], [True, False]),
+    "booleans": (["true", "FALSE"], [True, False]),
     "yes": (["yes", "no"], ["yes", "no"]),
     "a word among numbers": (["1", "n/a"], ["1", "n/a"]),
     "empty": (["1", "", "3"], [1, None, 3]),
@@ -164,20 +168,20 @@ CELLS = {
 
 
 @pytest.mark.parametrize("kind", CELLS)
-def test_what_a_column_is(kind, rows):
+def test_column_type_inference(kind, rows):
     cells, values = CELLS[kind]
     table = "id,v\n" + "".join(f"{n},{cell}\n" for n, cell in enumerate(cells))
     assert [row["v"] for row in rows(table)] == values
 
 
-def test_columns_that_spaces_part(rows, load):
+def test_space_separated_columns(rows, load):
     table = "id  name   age\n 1  Anna    30\n 2  Bo       4\n"
     assert rows(table, "--separator", " ") == [
         {"id": 1, "name": "Anna", "age": 30},
         {"id": 2, "name": "Bo", "age": 4},
     ]
     code, _, err = load(table, "--auto-id", "--format", "csv")
-    assert code == 2 and "cells may be parted by spaces: say --separator ' '" in err
+    assert code == 2 and "the columns may be separated by spaces. Use --separator ' '" in err
     assert {"id": "1 2 3"} in rows("id\n1 2 3\n", "--separator", ",")
 
 
@@ -186,53 +190,53 @@ def test_decimal_commas(rows):
     assert [(row["price"], row["weight"]) for row in rows(table)] == [(1234.5, 1250), (0.5, 2000)]
 
 
-ASKED = {
+AMBIGUOUS = {
     "dates": (
         "id,on\n1,03/04/2024\n",
-        "line 2: 03/04/2024 in column 'on' may begin",
+        "line 2: 03/04/2024 in column 'on' is ambiguous: it may start with the day or the month",
         ["--dates", "dmy"],
         "2024-04-03",
     ),
     "thousands": (
         "id;on\n1;1.234\n",
-        "line 2: 1.234 in column 'on' may be",
+        "line 2: 1.234 in column 'on' is ambiguous: it may have a decimal mark",
         ["--decimal", ","],
         1234,
     ),
     "separators": (
         "id;n,on\n1;2,3\n",
-        "a comma or a semicolon: say which",
+        "a comma or a semicolon. Specify it with --separator",
         ["--separator", ";", "--header", "id,on"],
         None,
     ),
 }
 
 
-@pytest.mark.parametrize("what", ASKED)
-def test_what_can_be_read_in_two_ways_is_asked_for(what, load, rows, tmp_path):
-    table, says, options, value = ASKED[what]
+@pytest.mark.parametrize("what", AMBIGUOUS)
+def test_ambiguous_table_requires_an_option(what, load, rows, tmp_path):
+    table, message, options, value = AMBIGUOUS[what]
     code, _, err = load(table, "--id-field", "id")
-    assert code == 2 and says in err
+    assert code == 2 and message in err
     assert not (tmp_path / "data").exists()
     if value is not None:
         assert rows(table, *options)[0]["on"] == value
 
 
 WRONG = {
-    "a long row": ("id,n\n1,2\n2,3,4\n", "line 3: 3 cells, but 2 columns have names"),
-    "one name twice": ("id,n,n\n1,2,3\n", "line 1: two columns are named 'n'"),
-    "an open quote": ('id,n\n1,"2\n3,4\n', "line 2: not a row of cells"),
+    "a long row": ("id,n\n1,2\n2,3,4\n", "line 3: the row has 3 cells, but the header has only 2"),
+    "one name twice": ("id,n,n\n1,2,3\n", "line 1: duplicate column name 'n'"),
+    "an open quote": ('id,n\n1,"2\n3,4\n', "line 2: invalid CSV"),
 }
 
 
 @pytest.mark.parametrize("what", WRONG)
-def test_tables_that_are_wrong_say_where(what, load):
-    table, says = WRONG[what]
+def test_malformed_table_reports_the_line(what, load):
+    table, message = WRONG[what]
     code, _, err = load(table, "--id-field", "id", name="table.csv")
-    assert code == 2 and says in err and len(err.splitlines()) == 1
+    assert code == 2 and message in err and len(err.splitlines()) == 1
 
 
-def test_cells_over_several_lines(rows):
+def test_multiline_cells(rows):
     assert rows('id,text\n1,"two\nlines, ""quoted"""\n') == [
         {"id": 1, "text": 'two\nlines, "quoted"'}
     ]
@@ -270,33 +274,33 @@ def test_maps_are_objects(rows):
     assert rows(parquet_of(id=[1], v=maps)) == [{"id": 1, "v": {"a": {"1": 2}}}]
 
 
-def test_nanoseconds_are_named_where_there_are_some(rows):
+def test_truncated_nanoseconds_are_reported(rows):
     kind, second = pa.timestamp("ns", "UTC"), dt.datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
     data = parquet_of(id=[1], fine=pa.array([10**9 + 1], kind), whole=pa.array([10**9], kind))
-    says = "column 'fine' has nanoseconds, of which the microseconds are kept"
-    assert rows(data, says=says) == [{"id": 1, "fine": second, "whole": second}]
+    message = "column 'fine' has nanoseconds, which are truncated to microseconds"
+    assert rows(data, message=message) == [{"id": 1, "fine": second, "integers": second}]
 
 
-def test_periods_of_pandas_are_named(rows):
+def test_pandas_periods_are_reported(rows):
     pandas = pytest.importorskip("pandas")
     data = pandas.DataFrame({"id": [1], "month": [pandas.Period("1970-03")]}).to_parquet()
-    says = "column 'month' has numbers that stand for other values, such as periods"
-    assert rows(data, says=says) == [{"id": 1, "month": 2}]
+    message = "column 'month' has an extension type, such as a pandas period, and is imported as its underlying integers"
+    assert rows(data, message=message) == [{"id": 1, "month": 2}]
 
 
-def test_a_row_that_cannot_be_read_is_left_out_alone(load, tmp_path):
+def test_only_the_unreadable_row_is_skipped(load, tmp_path):
     with sqlite3.connect(tmp_path / "base") as base:
         base.executescript(
             "CREATE TABLE t(id, v); INSERT INTO t VALUES (1, ''), (2, CAST(x'e5' AS TEXT)), (3, '')"
         )
     base.close()
     far = parquet_of(id=[1, 2, 3], v=pa.array([0, 2**31 - 1, 0], pa.date32()))
-    for data, says in (
-        (far, "a value cannot be read"),
-        ((tmp_path / "base").read_bytes(), "column 'v' is not UTF-8"),
+    for data, message in (
+        (far, "cannot read a value"),
+        ((tmp_path / "base").read_bytes(), "column 'v' is not valid UTF-8"),
     ):
         code, out, err = load(data, "--id-field", "id", "--on-error", "skip")
-        assert (code, out) == (1, "2 documents imported\n") and f"row 2: {says}" in err
+        assert (code, out) == (1, "2 documents imported\n") and f"row 2: {message}" in err
 
 
 @pytest.mark.parametrize(
@@ -309,24 +313,26 @@ def test_a_row_that_cannot_be_read_is_left_out_alone(load, tmp_path):
 def test_a_list_inside_an_object(data, name, load, rows):
     code, _, err = load(data, "--id-field", "id", name=name)
     assert (
-        code == 2 and "there is no field 'id', but 'n', 'jobs'; --table jobs reads that list" in err
+        code == 2
+        and "id field 'id' not found. The document's fields are: 'n', 'jobs'. Use --table jobs"
+        in err
     )
     code, _, err = load(data, "--id-field", "id", "--table", "n", name=name)
-    assert code == 2 and "there is no list 'n', but 'jobs'" in err
+    assert code == 2 and "list 'n' not found. Available lists: 'jobs'" in err
     assert rows(data, "--table", "jobs", name=name) == [{"id": 1}, {"id": 2}]
 
 
 @pytest.mark.parametrize(
     "data, name", [("- {id: 1, n: 1.5e-999}\n", "a.yaml"), ('{"id": 1, "n": 1.5e-999}', "a.json")]
 )
-def test_numbers_too_small_for_a_float_are_no_zeros(data, name, load, rows):
+def test_float_underflow_is_not_imported_as_zero(data, name, load, rows):
     code, _, err = load(data, "--id-field", "id", name=name)
     assert code == 2 and "1.5e-999" in err.lower()
     assert rows(data.replace("1.5", "0.0"), name=name) == [{"id": 1, "n": 0.0}]
     assert rows("id,n\n1,1.5e-999\n") == [{"id": 1, "n": "1.5e-999"}]
 
 
-def test_a_dump_and_an_export_of_mongodb_give_the_same(rows):
+def test_mongodb_dump_and_export_give_the_same_documents(rows):
     json_util = pytest.importorskip("bson.json_util")
     oid, uuid = bson.ObjectId(), UUID(int=7)
     document = {
@@ -354,22 +360,28 @@ def workbook(*sheets):
 def test_workbooks(rows, load):
     table = [["Members"], [], ["id", "name", "on"], [1, "0150", dt.datetime(2024, 2, 29, 9, 30)]]
     found = [{"id": 1, "name": "0150", "on": "2024-02-29 09:30:00"}]
-    says = "rows left out above the names of the columns: 1"
-    assert rows(workbook(table), says=says) == found
+    message = "skipped 1 row above the header"
+    assert rows(workbook(table), message=message) == found
     both = workbook(table, [["id"], [7]])
     code, _, err = load(both, "--id-field", "id")
-    assert code == 2 and "several sheets have rows ('Sheet', 'More'): say which with --table" in err
+    assert (
+        code == 2
+        and "more than one sheet has data ('Sheet', 'More'). Select one with --table" in err
+    )
     assert rows(both, "--table", "More") == [*found, {"id": 7}]
 
 
-def test_formulas_without_values_are_named(rows):
-    says = "formulas that were never calculated are null, as the one in C2: open the file in a spreadsheet and save it"
-    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), says=says) == [
+def test_uncalculated_formulas_are_reported(rows):
+    message = (
+        "formulas without a calculated value, as in C2, are imported as null. "
+        "To calculate them, open the file in a spreadsheet program and save it"
+    )
+    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), message=message) == [
         {"id": 1, "n": 2, "twice": None}
     ]
 
 
-def test_dumps_of_mongodb(rows):
+def test_mongodb_dumps(rows):
     at = dt.datetime(2024, 2, 29, 12, tzinfo=UTC)
     oid = bson.ObjectId()
     documents = [
@@ -383,7 +395,7 @@ def test_dumps_of_mongodb(rows):
 
 
 @pytest.mark.parametrize("format", ["json", "bson"])
-def test_what_is_nested_too_deeply_is_left_out_alone(format, load):
+def test_only_the_too_deeply_nested_document_is_skipped(format, load):
     deep = bson.encode({})
     for _ in range(600):
         deep = (len(deep) + 8).to_bytes(4, "little") + b"\x03a\0" + deep + b"\0"
@@ -396,14 +408,14 @@ def test_what_is_nested_too_deeply_is_left_out_alone(format, load):
     assert (code, out) == (1, "1 documents imported\n") and "nested" in err
 
 
-def test_object_ids_stand_beside_numbers(load, tmp_path):
+def test_object_ids_can_be_mixed_with_integer_ids(load, tmp_path):
     dump = bson.encode({"_id": bson.ObjectId("5f0000000000000000000001")}) + bson.encode({"_id": 5})
     assert load(dump, "--id-field", "_id")[0] == 0
     with velocity.open(tmp_path / "data") as db:
         assert list(db["c"]) == ["5", "5f0000000000000000000001"]
 
 
-def test_tables_of_sqlite(tmp_path, rows, load):
+def test_sqlite_tables(tmp_path, rows, load):
     with sqlite3.connect(tmp_path / "app.db") as base:
         base.execute("CREATE TABLE users (id, name)")
         base.execute("INSERT INTO users VALUES (1, 'Anna')")
@@ -414,47 +426,49 @@ def test_tables_of_sqlite(tmp_path, rows, load):
         base.execute('INSERT INTO "odd "" name" VALUES (2)')
     data = (tmp_path / "app.db").read_bytes()
     code, _, err = load(data, "--id-field", "id")
-    assert code == 2 and "which table?" in err and "users" in err
+    assert code == 2 and "more than one table" in err and "users" in err
     assert rows(data, "--table", 'odd " name')[1] == {"id": 2}
 
 
-def test_a_compressed_table_of_sqlite(tmp_path, rows):
+def test_compressed_sqlite_file(tmp_path, rows):
     with sqlite3.connect(tmp_path / "app.db") as base:
         base.execute("CREATE TABLE users (id, name)")
         base.execute("INSERT INTO users VALUES (1, 'Anna')")
     assert rows(gzip.compress((tmp_path / "app.db").read_bytes())) == [{"id": 1, "name": "Anna"}]
 
 
-FOREIGN = {
-    "an old Excel": b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(600),
-    "an archive of mongodump": b"\x6d\xe2\x99\x81\x63\0\0\0\x10" + bytes(50),
+NOT_TEXT = "the file is neither text nor a supported binary format"
+UNSUPPORTED = {
+    "a legacy Excel": b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(600),
+    "a mongodump archive": b"\x6d\xe2\x99\x81\x63\0\0\0\x10" + bytes(50),
     "a web page": b"\n<!DOCTYPE html>\n<html><body>Sign in, please</body></html>\n",
-    "a picture": b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR" + bytes(50),
-    "not text": b"\x7fELF\x02\x01\x01\0\xd0\0",
+    "a PNG image": b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR" + bytes(50),
+    "an executable": b"\x7fELF\x02\x01\x01\0\xd0\0",
     "a PDF": b"%PDF-1.7\n%\xe2\xe3\xcf\xd3\n",
 }
 
 
 @pytest.mark.parametrize("name", ["f.csv", "f.json", "f"])
-@pytest.mark.parametrize("what", FOREIGN)
-def test_files_of_other_kinds_are_named(what, name, load):
-    code, _, err = load(FOREIGN[what], "--auto-id", name=name)
-    assert code == 2 and f"the file is {what}" in err
+@pytest.mark.parametrize("what", UNSUPPORTED)
+def test_unsupported_file_types_are_identified(what, name, load):
+    code, _, err = load(UNSUPPORTED[what], "--auto-id", name=name)
+    message = NOT_TEXT if what == "an executable" else f"cannot import {what}"
+    assert code == 2 and message in err
 
 
-def test_a_cell_may_hold_a_zero_character(rows, tmp_path):
+def test_cell_may_contain_nul(rows, tmp_path):
     assert rows("id,text\n1,a\0b\n2,c\n") == [{"id": 1, "text": "a\0b"}, {"id": 2, "text": "c"}]
     assert main(["export", "c", "-o", str(tmp_path / "out.csv")]) == 0
     assert b"a\0b" in (tmp_path / "out.csv").read_bytes()
 
 
-def test_zero_bytes_are_no_names(load):
-    assert "the file is not text" in load(bytes(600), "--auto-id", name="data.csv")[2]
+def test_nul_bytes_in_the_header_are_rejected(load):
+    assert "not a text file" in load(bytes(600), "--auto-id", name="data.csv")[2]
 
 
 @pytest.mark.parametrize("ending", ["", ".gz", ".bz2", ".xz", ".zst"])
 @pytest.mark.parametrize("name", ["c.jsonl", "c.csv", "c.xlsx", "c.parquet", "c.sqlite"])
-def test_an_export_is_what_its_name_says(name, ending, tmp_path, load):
+def test_export_format_follows_the_file_extension(name, ending, tmp_path, load):
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c").put("a", {"n": 1})
     file = tmp_path / (name + ending)
@@ -475,7 +489,7 @@ def test_an_export_is_what_its_name_says(name, ending, tmp_path, load):
     )
 
 
-def test_a_damaged_sqlite_file_is_named_as_one(load):
+def test_corrupt_sqlite_file_is_reported(load):
     code, _, err = load(b"SQLite format 3\0" + b"x" * 5000)
     assert code and "SQLite: file is not a database" in err and "Traceback" not in err
 
@@ -488,20 +502,20 @@ def test_yaml(rows, load):
     bomb = "a0: &a0 [x, x]\n" + "".join(
         f"a{n}: &a{n} [*a{n - 1}, *a{n - 1}]\n" for n in range(1, 60)
     )
-    for wrong, says in {
-        bomb: "aliases make more than",
+    for wrong, message in {
+        bomb: "values with aliases expanded",
         "a: &a [*a]": "alias",
         "a: 1\na: 2": "line 2",
     }.items():
         code, _, err = load(wrong, "--id-field", "id", name="jobs.yaml")
-        assert code == 2 and says in err
+        assert code == 2 and message in err
 
 
 @pytest.mark.parametrize(
     "data, format",
     [("- {id: 1, n: 1e999}\n", "yaml"), ('{"id": 1, "n": {"$numberDouble": "-1e999"}}', "json")],
 )
-def test_numbers_too_large_for_a_float_are_refused(data, format, load, rows):
+def test_float_overflow_is_rejected(data, format, load, rows):
     code, _, err = load(data, "--id-field", "id", "--format", format)
     assert code == 2 and "too large for a float" in err
     infinite = data.replace("-1e999", "-Infinity").replace("1e999", ".inf")
@@ -515,7 +529,7 @@ def test_decimals_that_fit(value, rows):
     assert rows(file.getvalue()) == [{"id": "a", "n": float(value)}]
 
 
-def test_decimals_that_would_lose_digits(load):
+def test_decimals_that_would_lose_digits_are_rejected(load):
     file, value = io.BytesIO(), Decimal("12345678901234567.891")
     parquet.write_table(pa.Table.from_pylist([{"id": "a", "n": value}]), file)
     code, _, err = load(file.getvalue(), "--id-field", "id")
@@ -525,60 +539,66 @@ def test_decimals_that_would_lose_digits(load):
 LINES = '{"id": 1}\n{"id": 2, "n": 1e999}\n{"id": 3, "n": }\n{\n{"id": 4}\n[5]\n{"id": 6}\n'
 
 
-def test_lines_that_cannot_be_taken_are_left_out(load, rows, tmp_path):
+def test_invalid_json_lines_are_skipped(load, rows, tmp_path):
     code, out, err = load(LINES, "--id-field", "id", "--on-error", "skip")
     assert (code, out) == (1, "3 documents imported\n")
     for line, why in {
         2: "too large",
-        3: "not JSON",
-        4: "not JSON",
-        6: "an object is wanted",
+        3: "invalid JSON",
+        4: "invalid JSON",
+        6: "a document must be an object",
     }.items():
         assert f"line {line}: " in err and why in err
-    assert "4 could not be taken and were left out" in err
+    assert "invalid documents were skipped: 4 could not be taken" in err
 
 
 ROWS = 'id,n\n1,1\n2,3,4\n3,"x"y\n4,5\n5,"6\n6,7\n'
 
 
-def test_rows_that_cannot_be_taken_are_left_out(load, tmp_path):
+def test_invalid_csv_rows_are_skipped(load, tmp_path):
     code, out, err = load(ROWS, "--id-field", "id", "--on-error", "skip")
     assert (code, out) == (1, "2 documents imported\n")
-    assert "line 3: 3 cells, but 2 columns" in err and "line 4: not a row of cells" in err
-    assert "line 6: not a row of cells: unexpected end of data (it goes on to line 7)" in err
-    assert "3 could not be taken and were left out" in err
+    assert (
+        "line 3: the row has 3 cells, but the header has only 2" in err
+        and "line 4: invalid CSV" in err
+    )
+    assert "line 6: invalid CSV: unexpected end of data (the row continues to line 7)" in err
+    assert "invalid documents were skipped: 3 could not be taken" in err
     with velocity.open(tmp_path / "data") as db:
         assert {document.id: document["n"] for document in db["c"].scan()} == {"1": 1, "4": 5}
 
 
-def test_a_file_that_cannot_be_read_on_is_said(load, rows):
+def test_unreadable_rest_of_a_file_is_reported(load, rows):
     code, out, err = load(
         '[{"id": 1}, {"id": 2, "n": }, {"id": 3}]', "--id-field", "id", "--on-error", "skip"
     )
     assert (code, out) == (
         1,
         "1 documents imported\n",
-    ) and "nothing behind line 1, document 2 could be read" in err
+    ) and "the file is unreadable after line 1, document 2" in err
 
 
-def test_an_unknown_type_of_msgpack_is_left_out(load):
+def test_unknown_msgpack_extension_is_skipped(load):
     msgpack = pytest.importorskip("msgpack")
     values = {"id": "a"}, {"id": "b", "x": msgpack.ExtType(5, b"x")}, {"id": "c"}
     data = b"".join(map(msgpack.packb, values))
     code, out, err = load(data, "--id-field", "id", "--on-error", "skip")
-    assert (code, out) == (1, "2 documents imported\n") and "line 2: an extension type 5" in err
+    assert (code, out) == (
+        1,
+        "2 documents imported\n",
+    ) and "line 2: unsupported msgpack extension type 5" in err
 
 
-def test_documents_that_are_there_stay(load, rows):
+def test_insert_only_keeps_existing_documents(load, rows):
     assert rows("id,n\n1,old\n") == [{"id": 1, "n": "old"}]
     code, out, err = load("id,n\n1,new\n2,new\n2,newer\n", "--id-field", "id", "--insert-only")
     assert (code, out) == (0, "1 documents imported\n")
-    assert "1 were left out: the database has documents with their ids" in err
-    assert "1 were left out for an earlier one with the same id (first: line 4" in err
+    assert "documents skipped because their id exists: 1\n" in err
+    assert "1 of 2 lines repeat an earlier id (first: line 4" in err
     assert [row["n"] for row in rows("id,n\n3,x\n")] == ["old", "new", "x"]
 
 
-def test_a_rehearsal_takes_what_an_import_takes(load, tmp_path, capsys):
+def test_dry_run_reports_the_same_as_an_import(load, tmp_path, capsys):
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c", consistency="eventual").put("1", {"id": 1})
     assert main(["export", "--schemas", "-o", str(tmp_path / "all")]) == 0
@@ -587,31 +607,31 @@ def test_a_rehearsal_takes_what_an_import_takes(load, tmp_path, capsys):
         "1 documents would be imported\n",
     )
     two = '{"id": 1}\n{"id": 2}\n{"id": 2}'
-    rehearsed = load(two, "--id-field", "id", "--insert-only", "--dry-run")
+    dry_run = load(two, "--id-field", "id", "--insert-only", "--dry-run")
     done = load(two, "--id-field", "id", "--insert-only")
-    assert rehearsed == (0, "1 documents would be imported\n", done[2])
+    assert dry_run == (0, "1 documents would be imported\n", done[2])
     assert done[1] == "1 documents imported\n"
 
 
-def test_a_line_that_cannot_be_taken_can_be_skipped(load, rows):
+def test_skip_option_resumes_after_an_invalid_line(load, rows):
     lines = '{"id": 1}\n{"id": }\n{"id": 3}'
-    assert "(1 documents imported); go on with --skip 1" in load(lines, "--id-field", "id")[2]
+    assert "(1 documents imported). Resume with --skip 1" in load(lines, "--id-field", "id")[2]
     assert rows(lines, "--skip", "2") == [{"id": 1}, {"id": 3}]
 
 
-def test_a_cell_of_spaces_stays_among_texts_and_is_named_among_numbers(rows):
-    says = "column 'n': a cell of spaces, as in line 3, is read as null"
-    assert rows("id,n\n1,5\n2,  \n", says=says) == [{"id": 1, "n": 5}, {"id": 2, "n": None}]
+def test_blank_cell_is_null_in_a_numeric_column_only(rows):
+    message = "column 'n': cells with only spaces, as in line 3, are imported as null"
+    assert rows("id,n\n1,5\n2,  \n", message=message) == [{"id": 1, "n": 5}, {"id": 2, "n": None}]
     assert rows("id,t\n1,a\n2,  \n", "--clean") == [{"id": 1, "t": "a"}, {"id": 2, "t": ""}]
 
 
-def test_years_of_two_digits_are_named(load):
-    says = "column 'v' stays text, since '03/04/24' in line 2 does not say the century"
-    assert says in load("id,v\n1,03/04/24\n", "--id-field", "id", "--dates", "dmy")[2]
-    assert "century" not in load("id,v\n1,99.99.24\n", "--id-field", "id")[2]
+def test_two_digit_years_are_reported(load):
+    message = "column 'v' is imported as strings because '03/04/24' in line 2 has a two-digit year"
+    assert message in load("id,v\n1,03/04/24\n", "--id-field", "id", "--dates", "dmy")[2]
+    assert "two-digit year" not in load("id,v\n1,99.99.24\n", "--id-field", "id")[2]
 
 
-def test_a_rehearsal_stores_nothing(load, tmp_path):
+def test_dry_run_stores_nothing(load, tmp_path):
     assert load(CLEAN, "--id-field", "id", "--dry-run") == (
         0,
         "2 documents would be imported\n",
@@ -634,7 +654,7 @@ KEPT = {
 
 @pytest.fixture
 def copied(tmp_path, capsys):
-    """Export a collection, import the file, and give the documents of both."""
+    """Export a collection, import the file, and return the imported documents."""
 
     def copied(fields, format, *options):
         for name in ("one", "two"):
@@ -677,7 +697,7 @@ def copied(tmp_path, capsys):
         assert [
             note
             for note in capsys.readouterr().err.splitlines()
-            if not re.search("stays text|is text|BSON keeps", note)
+            if not re.search("is (im|ex)ported as strings|precision of BSON", note)
         ] == []
         with velocity.open(tmp_path / "two") as db:
             return {document.id: document.fields for document in db["c"].scan()}
@@ -688,7 +708,7 @@ def copied(tmp_path, capsys):
 @pytest.mark.parametrize(
     "format", ["json", "msgpack", "bson", "csv", "tsv", "xlsx", "sqlite", "parquet", "arrow"]
 )
-def test_files_for_other_programs_come_back(format, copied):
+def test_every_export_format_round_trips(format, copied):
     there = copied(
         {id: {k: v for k, v in fields.items() if k != "tags"} for id, fields in KEPT.items()},
         format,
@@ -742,25 +762,29 @@ def test_a_copy_keeps_the_name_of_a_schema(tmp_path):
         assert db["users"].schema.name == "User"
 
 
-def test_an_export_says_what_does_not_fit(tmp_path, capsys):
+def test_export_rejects_several_collections_and_id_field_conflicts(tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("a").put("x", {"id": "y"})
         db.create_collection("b")
-    for arguments, says in {
-        ("--format", "csv"): "holds one collection: name it (a, b)",
-        ("a", "--id-field", "id"): "document 'x' of 'a' has 'id' of its own ('y')",
+    for arguments, message in {
+        ("--format", "csv"): "requires exactly one collection, got a, b",
+        (
+            "a",
+            "--id-field",
+            "id",
+        ): "document 'x' in 'a' already has a field 'id' with a different value ('y')",
     }.items():
         assert (
             main(["export", "-d", str(tmp_path / "one"), "-o", str(tmp_path / "f"), *arguments])
             == 2
         )
-        assert says in capsys.readouterr().err
+        assert message in capsys.readouterr().err
         assert not (tmp_path / "f").exists()
 
 
 @pytest.mark.parametrize("format", ["csv", "parquet", "arrow"])
 @pytest.mark.parametrize("own", ["a@x", 5.0])
-def test_ids_stand_in_a_field_that_some_documents_have(own, format, copied):
+def test_export_id_field_may_exist_in_some_documents(own, format, copied):
     id = "a@x" if own == "a@x" else "5"
     there = copied({id: {"k": own, "n": 1}, "b@x": {"n": 2}}, format, "--id-field", "k")
     assert there == {id: {"k": id, "n": 1}, "b@x": {"k": "b@x", "n": 2}}
@@ -768,7 +792,7 @@ def test_ids_stand_in_a_field_that_some_documents_have(own, format, copied):
 
 @pytest.mark.parametrize("format", ["csv", "parquet", "arrow"])
 @pytest.mark.parametrize("name", ["email", "_id"])
-def test_a_field_with_something_else_than_the_id_is_no_id_field(name, format, tmp_path, capsys):
+def test_export_rejects_an_id_field_with_another_value(name, format, tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("c").put_many([("a", {name: "a"}), ("b", {name: "c"})])
     file = str(tmp_path / "file")
@@ -789,18 +813,23 @@ def test_a_field_with_something_else_than_the_id_is_no_id_field(name, format, tm
         )
         == 2
     )
-    assert f"document 'b' of 'c' has {name!r} of its own ('c')" in capsys.readouterr().err
+    assert (
+        f"document 'b' in 'c' already has a field {name!r} with a different value ('c')"
+        in capsys.readouterr().err
+    )
 
 
 @pytest.mark.parametrize("format", ["parquet", "arrow"])
-def test_columns_without_a_common_type_are_texts(format, tmp_path, capsys):
+def test_mixed_type_columns_are_exported_as_strings(format, tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
         db.create_collection("a").put_many(
             [("x", {"v": 1, "n": 1, "o": {}}), ("y", {"v": ["z"], "n": 2.5, "o": None})]
         )
     file = str(tmp_path / f"a.{format}")
     assert main(["export", "-d", str(tmp_path / "one"), "a", "--format", format, "-o", file]) == 0
-    assert f"column 'v' is text: {format} has no type for its values" in capsys.readouterr().err
+    assert (
+        f"column 'v' is exported as strings because {format} has no type" in capsys.readouterr().err
+    )
     assert main(["import", "-d", str(tmp_path / "two"), "-c", "a", "--id-field", "_id", file]) == 0
     with velocity.open(tmp_path / "two") as db:
         x, y = db["a"].get_many(["x", "y"])
@@ -816,15 +845,15 @@ PEOPLE_STORED = [
     {"id": "x2", "name": "Bo Å", "age": 41, "joined": "2023-11-05"},
     {"id": "x3", "name": "Cy", "age": 29, "joined": "2022-07-14"},
 ]
-AROUND = {  # what people put around a table, and what import says of it
-    "totals": (PEOPLE + "Total,,104,\n", "a row of totals left out at the end (line 5)"),
+AROUND = {  # extra rows around a table, and the note that import prints
+    "totals": (PEOPLE + "Total,,104,\n", "skipped a row of totals at the end (line 5)"),
     "totals, empty rows": (
         PEOPLE + ",,,\nSumme:,,104,\n,,,\n",
-        "a row of totals left out at the end (line 6)",
+        "skipped a row of totals at the end (line 6)",
     ),
     "units": (
         PEOPLE.replace("\n", "\n,,(years),\n", 1),
-        "a row of units left out below the names of the columns: (years)",
+        "skipped a row of units below the header: (years)",
     ),
     "a code fence": (f"```csv\n{PEOPLE}```\n", ""),
     "spaces, a quote": (PEOPLE.replace(",", ", ").replace(" Ann Lee", '"Ann Lee"'), ""),
@@ -832,18 +861,20 @@ AROUND = {  # what people put around a table, and what import says of it
 
 
 @pytest.mark.parametrize("what", AROUND)
-def test_what_people_put_around_a_table(what, rows):
-    text, says = AROUND[what]
-    assert rows(text, says=says) == PEOPLE_STORED
+def test_totals_units_and_code_fences_are_skipped(what, rows):
+    text, message = AROUND[what]
+    assert rows(text, message=message) == PEOPLE_STORED
 
 
-def test_the_same_in_a_workbook(rows):
+def test_totals_row_in_a_workbook_is_skipped(rows):
     table = [[None, *line.split(",")] for line in PEOPLE.splitlines()]
     for row in table[1:]:
         row[3] = int(row[3])
         row[4] = dt.date.fromisoformat(row[4])
-    says = "a row of totals left out at the end (row 6)"
-    assert rows(workbook([[], *table, [None, "Total", None, 104]]), says=says) == PEOPLE_STORED
+    message = "skipped a row of totals at the end (row 6)"
+    assert (
+        rows(workbook([[], *table, [None, "Total", None, 104]]), message=message) == PEOPLE_STORED
+    )
 
 
 NO_TOTALS = {
@@ -855,30 +886,33 @@ NO_TOTALS = {
 
 
 @pytest.mark.parametrize("what", NO_TOTALS)
-def test_what_is_no_row_of_totals(what, rows):
+def test_rows_that_only_resemble_totals_are_kept(what, rows):
     assert len(rows(NO_TOTALS[what])) == NO_TOTALS[what].count("\n") - 1
 
 
-def test_one_odd_cell_is_named(load, rows):
+def test_cell_that_prevents_a_numeric_column_is_reported(load, rows):
     _, _, err = load("id,v\n1,1.5\n2,n/a\n3,2.5\n", "--id-field", "id")
-    assert "column 'v' stays text, since line 3 has 'n/a'; --null n/a makes such cells null" in err
+    assert "column 'v' is imported as strings because line 3 has 'n/a'. Use --null n/a" in err
     assert [row["v"] for row in rows("id,v\n1,1.5\n2, n/a\n3,-\n", "--null", "n/a,-")] == [
         1.5,
         None,
         None,
     ]
     _, _, err = load(workbook([["id", "v"], ["a", "34"], ["b", "41"]]), "--id-field", "id")
-    assert "column 'v' stays text, as the file has it" in err and "row 2: '34'" in err
+    assert (
+        "column 'v' is imported as strings because the sheet stores" in err
+        and "'34' (row 2)" in err
+    )
     assert rows("id,v\n1,1.5\n2,NaN\n3,-inf\n")[2]["v"] == float("-inf")
 
 
-MEANT = {  # a table in which a column may be meant otherwise, its values, and what is said
+DOUBTFUL = {  # a table with a column that could be misread, its values, and the note
     "brackets": (
         "id,v\n1,(3.25)\n2,1.5\n",
         [-3.25, 1.5],
         "'(3.25)' in line 2 is read as a negative number",
     ),
-    "a minus behind": (
+    "a trailing minus": (
         "id;v\n1;2\n2;1.234,50-\n",
         [2.0, -1234.5],
         "'1.234,50-' in line 3 is read as a neg",
@@ -892,46 +926,47 @@ MEANT = {  # a table in which a column may be meant otherwise, its values, and w
     "a long number in a narrow cell": (
         "id,v\n1,4.79123E+11\n",
         [479123e6],
-        "has cut the number in line 2 to 4.79",
+        "4.79123E+11 in line 2 appears to have been rounded",
     ),
-    "half of it words": ("id,v\n1,a\n2,5\n", ["a", "5"], "stays text, since line 2 has 'a'"),
+    "half of it words": (
+        "id,v\n1,a\n2,5\n",
+        ["a", "5"],
+        "is imported as strings because line 2 has 'a'",
+    ),
 }
 
 
-@pytest.mark.parametrize("what", MEANT)
-def test_what_may_be_meant_otherwise_is_said(what, load, tmp_path):
-    table, values, says = MEANT[what]
+@pytest.mark.parametrize("what", DOUBTFUL)
+def test_doubtful_values_are_reported(what, load, tmp_path):
+    table, values, message = DOUBTFUL[what]
     code, _, err = load(table, "--id-field", "id")
-    assert code == 0 and says in err
+    assert code == 0 and message in err
     with velocity.open(tmp_path / "data") as db:
         assert [list(document.fields.values())[1] for document in db["c"].scan()] == values
 
 
-def test_a_candidate_is_no_date(load):
+def test_date_inside_another_word_is_not_a_date_column(load):
     _, _, err = load("id,candidates,dueDate\n1,32932,32932\n", "--id-field", "id")
-    assert "'dueDate' has numbers" in err and "candidates" not in err
+    assert "'dueDate' is imported as numbers" in err and "candidates" not in err
 
 
-def test_infinities_where_no_number_shows_the_decimal_mark(rows):
+def test_infinity_without_a_known_decimal_mark(rows):
     assert [row["v"] for row in rows("id;v\n1;2\n2;inf\n")] == [2.0, float("inf")]
 
 
 ODD = {"id": "1", "city": " Oslo ", "name": "Ann\u00a0Lee", "in": {"e\u0301": ["e\u0301"]}}
 
 
-def test_texts_that_only_look_usual(load, rows):
+def test_lookalike_strings_are_reported_and_cleaned(load, rows):
     text = json.dumps(ODD)
     _, _, err = load(text, "--id-field", "id")
-    assert (
-        "3 fields have texts with spaces around them" in err
-        and "line 1, field 'city': ' Oslo '" in err
-    )
+    assert "3 fields contain surrounding spaces" in err and "line 1, field 'city': ' Oslo '" in err
     assert rows(text, "--clean") == [
         {"id": "1", "city": "Oslo", "name": "Ann Lee", "in": {"é": ["é"]}}
     ]
 
 
-def test_names_of_files_are_hints(load, rows):
+def test_file_extension_is_a_hint(load, rows):
     assert rows(PEOPLE.replace(",", ";"), name="people.tsv") == PEOPLE_STORED
     _, _, err = load("// exported, with a comment\n{}\n", "--id-field", "id", name="people.json")
-    assert "line 1: not JSON: a document begins with {, not with '// exported" in err
+    assert "line 1: invalid JSON: a document must start with '{', got '// exported" in err

@@ -1,4 +1,4 @@
-"""The example cluster does each job once, though its leader is killed."""
+"""The example cluster runs each job once, even though its leader is killed."""
 
 from __future__ import annotations
 
@@ -19,4 +19,4 @@ def test_each_job_is_done_once():
     command = [sys.executable, "-m", "examples.cluster", "--jobs", "40", "--workers", "2"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "the leader (SIGKILL)" in done.stdout and done.stdout.count("proved: ") == 4
+    assert "the leader (SIGKILL)" in done.stdout and done.stdout.count("verified: ") == 4

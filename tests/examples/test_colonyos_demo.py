@@ -1,4 +1,4 @@
-"""The demo of the ColonyOS adapter shows what it says, and leaves behind what it counts."""
+"""The ColonyOS demo prints the expected output, and its counts match the stored data."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ SHOWN = """\
 colony: Colony(colonyid='ID', name='demo')
 waiting: 'wait', priority 1, python
 executor: 'worker'
-assigned: state 1 (RUNNING), by that executor: True
-refused: process 'ID' is already assigned to 'ID'
-marked: state 2 (SUCCESS)
-found waiting: 4
-found successful: 1
+assigned: state 1 (RUNNING), to this executor: True
+second assignment rejected: process 'ID' is already assigned to 'ID'
+finished: state 2 (SUCCESS)
+waiting processes: 4
+successful processes: 1
 colonies: 1, processes: 5, executors: 1
 """
 
@@ -34,7 +34,7 @@ def test_it_runs_as_a_script():
     assert re.sub("[0-9a-f]{64}", "ID", done.stdout) == SHOWN
 
 
-def test_what_is_there_afterwards():
+def test_stored_data_after_the_demo():
     with ColonyOSAdapter(Config(storage_mode="memory-only", cache_size=100)) as db:
         colonyos_demo.demo(db)
         assert db.count_colonies() == db.count_executors() == 1

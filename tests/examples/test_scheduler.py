@@ -1,4 +1,4 @@
-"""The example scheduler does all its work, and notices when it does not."""
+"""The example scheduler finishes all its jobs, and its checks detect unfinished ones."""
 
 from __future__ import annotations
 
@@ -15,23 +15,33 @@ from velocity.py.colonyos import ColonyOSAdapter, Process
 ROOT = Path(__file__).parents[2]
 
 
-def test_it_does_everything(tmp_path):
+def test_scheduler_finishes_all_jobs(tmp_path):
     command = [sys.executable, "-m", "examples.scheduler", "--jobs", "60", "--dir", tmp_path / "db"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
-    assert (done.returncode, done.stdout) == (0, "everything was done\n"), done.stderr
+    assert (done.returncode, done.stdout) == (0, "all checks passed\n"), done.stderr
     assert "0 running, 0 waiting, 2 failed" in done.stderr
 
 
-def test_it_says_what_was_not_done():
+def test_check_reports_unfinished_work():
     with ColonyOSAdapter(Config()) as db:
         late = Process.create(scheduler.spec("nobody", "digest", "text"))
         db.add_process(late)
         db.mark_failed(late.processid, ["out of luck"])
         wrong = scheduler.check(db, 5, "no graph", [late.processid, "no process"])
-    assert [each.split()[0] for each in wrong] == ["the", "process", "process", "1", "only"]
+    assert [each.split()[0] for each in wrong] == [
+        "the",
+        "process",
+        "process",
+        "expected",
+        "expected",
+    ]
+    assert wrong[3:] == [
+        "expected 2 failed processes, got 1",
+        "expected at least 5 successful processes, got 0",
+    ]
 
 
-def test_the_line_of_progress():
+def test_progress_line():
     now = Counts(waiting=6, running=2, successful=3, failed=1)
     assert line(now) == f"[{'#' * 10:<30}] 4 of 12 done, 2 running, 6 waiting, 1 failed"
     assert line(Counts(0, 0, 0, 0)).startswith(f"[{'':<30}] 0 of 0")

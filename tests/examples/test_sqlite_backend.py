@@ -40,7 +40,7 @@ def db(url):
 
 
 def work(db, worker):
-    """Each way to change what other workers change too."""
+    """Use every kind of write on documents that other workers also change."""
     counters = db.create_collection("counters", if_not_exists=True)
     counters.create_index("n")
     for round in range(ROUNDS):
@@ -179,7 +179,7 @@ def test_a_url_has_only_a_path(rest):
         ("caf%E9.db", b"caf\xe9.db"),
     ],
 )
-def test_the_file_of_a_url(tmp_path, monkeypatch, rest, file):
+def test_url_resolves_to_a_file(tmp_path, monkeypatch, rest, file):
     if not file.isascii() and sys.platform == "darwin":
         pytest.skip("macOS requires file names in UTF-8")
     (tmp_path / "home").mkdir()

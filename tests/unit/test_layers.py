@@ -1,4 +1,4 @@
-"""The order of the core's layers: each includes, and calls, only those before it."""
+"""Each layer of the core includes and calls only lower layers."""
 
 import re
 from pathlib import Path
@@ -54,7 +54,7 @@ def homes(code):
     }
 
 
-def test_the_layers_are_those_of_the_build(code):
+def test_layers_match_the_build(code):
     assert {path.parent.name for path in code} == set(LAYERS)
     setup = (CORE.parents[1] / "setup.py").read_text()
     listed = re.search(r"^LAYERS = \((.*?)\)", setup, re.MULTILINE | re.DOTALL)[1]
@@ -62,7 +62,7 @@ def test_the_layers_are_those_of_the_build(code):
 
 
 @pytest.mark.parametrize("layer", LAYERS)
-def test_a_layer_includes_only_those_before_it(layer):
+def test_layer_includes_only_lower_layers(layer):
     for path in (CORE / layer).glob("*.[ch]"):
         for name in re.findall(r'^\s*#\s*include "(\w+)/', path.read_text(), re.MULTILINE):
             assert name not in LAYERS or LAYERS.index(name) <= LAYERS.index(layer), (
@@ -71,7 +71,7 @@ def test_a_layer_includes_only_those_before_it(layer):
 
 
 @pytest.mark.parametrize("layer", LAYERS)
-def test_a_layer_calls_only_those_before_it(layer, code, homes):
+def test_layer_calls_only_lower_layers(layer, code, homes):
     assert {"btree_insert", "engine_read", "engine_apply", "engine_open"} <= set(homes)
     later = {name for name, home in homes.items() if LAYERS.index(home) > LAYERS.index(layer)}
     for path, text in code.items():

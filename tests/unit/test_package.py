@@ -1,4 +1,4 @@
-"""The package as a whole: nothing of later versions, errors in the docs, an unbuilt source tree."""
+"""The package: exported errors, an unbuilt source tree, closing at exit, the GIL and typing."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def test_every_error_is_exported_and_in_the_docs():
         assert f"`{kind.__name__}`" in text
 
 
-def test_an_unknown_name():
+def test_unknown_attribute_raises():
     with pytest.raises(AttributeError, match="nonsense"):
         velocity.nonsense  # noqa: B018
 
 
-def test_an_unbuilt_source_tree_says_what_to_do(tmp_path):
+def test_unbuilt_source_tree_reports_the_build_command(tmp_path):
     package = tmp_path / "velocity"
     (package / "_core").mkdir(parents=True)
     for name in ("__init__.py", "_core/__init__.py"):
@@ -46,8 +46,8 @@ def test_an_unbuilt_source_tree_says_what_to_do(tmp_path):
     assert "make build" in done.stderr
 
 
-def test_what_is_open_at_exit_is_closed(tmp_path):
-    """Also when an object that is never freed holds it."""
+def test_open_databases_are_closed_at_exit(tmp_path):
+    """This holds even if a leaked reference keeps the database alive."""
     code = (
         "import ctypes, sys, velocity\n"
         "db = velocity.open(sys.argv[1], flush_interval=3600)\n"
@@ -63,7 +63,7 @@ def test_what_is_open_at_exit_is_closed(tmp_path):
         assert db["users"]["a"]["n"] == 1
 
 
-def test_the_extensions_leave_the_gil_as_it_is():
+def test_extensions_do_not_enable_the_gil():
     """An extension that did not declare itself free-threaded would switch the GIL back on."""
     code = (
         "import importlib, pkgutil, sys\n"

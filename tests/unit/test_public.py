@@ -1,4 +1,4 @@
-"""The public surface: what is importable, documented and typed; stubs that say what the extensions have."""
+"""The public API is importable, documented and typed, and the stubs match the extensions."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ PROMISED = (
     Stats Health VerifyReport ChangeEvent Collection VelocityError""".split()
     + list(ERRORS)
 )
-# Of every method, the parameters that api.md names, in its order; those after * by keyword only.
+# The documented parameters of each method, in order. Those after * are keyword-only.
 COLLECTION = {
     "insert": "id fields * ttl consistency",
     "add": "fields *",
@@ -75,7 +75,7 @@ def test_all_is_sorted_and_importable():
 
 
 @pytest.mark.parametrize("name", PROMISED)
-def test_what_is_promised_is_there(name):
+def test_promised_name_is_exported(name):
     assert name in velocity.__all__
 
 
@@ -92,7 +92,7 @@ def test_everything_has_a_docstring(name):
 
 
 @pytest.mark.parametrize("name", ERRORS)
-def test_errors(name):
+def test_error_hierarchy(name):
     error = getattr(velocity, name)
     assert issubclass(error, velocity.VelocityError)
     if ERRORS[name] is not None:
@@ -100,7 +100,7 @@ def test_errors(name):
     assert str(error("what was wrong")) == "what was wrong"
 
 
-def test_errors_carry_what_they_say():
+def test_error_attributes():
     assert velocity.UnavailableError("x", "not-applied").outcome == "not-applied"
     error = velocity.CorruptionError("x", "a/b", 5)
     assert (error.path, error.offset) == ("a/b", 5)
@@ -150,11 +150,11 @@ def parameters(callable_):
 
 
 @pytest.mark.parametrize("name", COLLECTION)
-def test_signatures_of_the_verbs(name):
-    wanted = COLLECTION[name].split()
+def test_signatures_of_collection_methods(name):
+    expected = COLLECTION[name].split()
     given = parameters(getattr(velocity.VelocityDB, name))
     assert given[:2] == ["self", "collection"]
-    assert given[2 : 2 + len(wanted)] == wanted
+    assert given[2 : 2 + len(expected)] == expected
     assert hasattr(velocity.Collection, name)
 
 
@@ -167,7 +167,7 @@ def test_signature_of_create_collection():
 
 
 def stub_members(body):
-    """name -> definition, of a module or class in a stub; private and imported names are left out."""
+    """name -> definition, of a module or class in a stub; private and imported names are omitted."""
     members = {}
     for node in body:
         if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
@@ -194,7 +194,7 @@ def stub_parameters(node):
 
 
 def embedded_parameters(function):
-    """The same from the signature that Cython embeds."""
+    """Like stub_parameters, but from the signature that Cython embeds."""
     result, star = [], False
     for each in inspect.signature(function).parameters.values():
         if each.kind is each.KEYWORD_ONLY and not star:
@@ -206,7 +206,7 @@ def embedded_parameters(function):
 
 
 def own_names(namespace, module):
-    """What a module or class of an extension defines for others."""
+    """Yield the public names that a module or class of an extension defines."""
     for name, value in namespace.items():
         if name.startswith("_") or inspect.ismodule(value):
             continue
@@ -227,11 +227,11 @@ def load(name):
 
 
 @pytest.mark.parametrize("name", EXTENSIONS)
-def test_stubs_name_what_there_is(name):
+def test_stubs_list_exactly_the_runtime_names(name):
     module, stub = load(name)
     have = set(own_names(vars(module), module.__name__))
-    wanted = {each for each in stub if not each.startswith("_")}
-    assert have == wanted
+    expected = {each for each in stub if not each.startswith("_")}
+    assert have == expected
     for class_name, node in stub.items():
         if isinstance(node, ast.ClassDef) and class_name in have:
             cls = getattr(module, class_name)
@@ -265,7 +265,7 @@ def stub_functions():
     list(stub_functions()),
     ids=lambda v: v if isinstance(v, str) else "",
 )
-def test_stubs_have_the_parameters(extension, member, method, node):
+def test_stub_parameters_match_the_runtime(extension, member, method, node):
     thing = getattr(importlib.import_module(f"velocity._core.{extension}"), member)
     if method:
         thing = getattr(thing, method)

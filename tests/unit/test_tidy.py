@@ -1,4 +1,4 @@
-"""The rules of the house that a machine can see."""
+"""Coding conventions that can be checked automatically."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PACKAGE = ROOT / "velocity"
 CORE = PACKAGE / "_core"
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
-PRINTING = ("py/cli/", "py/demo/")  # what talks to a terminal
+PRINTING = ("py/cli/", "py/demo/")  # packages that may print
 
 GENERATED = {path.with_suffix(".c").name for path in CORE.rglob("*.pyx")}
 PYTHON = sorted(PACKAGE.rglob("*.py"))
@@ -34,7 +34,7 @@ def tree(path):
 
 
 def imports(path):
-    """Full names of the modules that a Python file imports, and whether at the top of the file."""
+    """Yield the full names of the modules that a Python file imports."""
     for node in ast.walk(tree(path)):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
@@ -44,7 +44,7 @@ def imports(path):
 
 
 def assert_tidy(paths, complaints):
-    """No file has a complaint; one test for all, since there are hundreds."""
+    """Assert that no file has a violation. One test covers all, since there are hundreds."""
     assert [f"{name_of(path)}: {what}" for path in paths for what in complaints(path)] == []
 
 
@@ -61,7 +61,7 @@ def test_lines_are_short():
     assert_tidy(SOURCES, complaints)
 
 
-def test_nothing_is_left_to_do():
+def test_no_todo_markers():
     assert_tidy(
         SOURCES,
         lambda path: re.findall(r"\b(?:TODO|FIXME|XXX)\b", path.read_text(encoding="utf-8")),
@@ -78,18 +78,18 @@ def test_functions_fit_a_screen():
     assert_tidy(PYTHON, complaints)
 
 
-def test_files_say_what_they_are():
+def test_files_start_with_a_description():
     def complaints(path):
         if path.suffix == ".py":
-            said = ast.get_docstring(tree(path))
+            description = ast.get_docstring(tree(path))
         else:
-            said = path.read_text(encoding="utf-8").startswith(f"/* {path.name}: ")
-        return [] if said else ["says nothing of itself"]
+            description = path.read_text(encoding="utf-8").startswith(f"/* {path.name}: ")
+        return [] if description else ["has no docstring or header comment"]
 
     assert_tidy([*PYTHON, *CORE.rglob("*.h")], complaints)
 
 
-def test_the_core_knows_nothing_above_it():
+def test_core_does_not_import_the_python_layer():
     for path in CORE.rglob("*.py"):
         assert not [
             name
@@ -101,8 +101,8 @@ def test_the_core_knows_nothing_above_it():
         assert not re.search(r"^\s*(c?import|from)\s+velocity\.py\b", text, re.MULTILINE)
 
 
-def test_the_python_layer_uses_a_few_doors_of_the_core():
-    doors = (
+def test_python_layer_imports_only_allowed_core_modules():
+    allowed = (
         "arguments",
         "codec",
         "document",
@@ -118,7 +118,7 @@ def test_the_python_layer_uses_a_few_doors_of_the_core():
 
     def complaints(path):
         return {name for name in imports(path) if name.startswith("velocity._core")} - {
-            f"velocity._core.{name}" for name in doors
+            f"velocity._core.{name}" for name in allowed
         }
 
     assert_tidy((PACKAGE / "py").rglob("*.py"), complaints)

@@ -48,7 +48,7 @@ def unbounded_call(call: ast.Call) -> str | None:
 
 
 def polls(loop: ast.While) -> bool:
-    """Whether the loop is idle, or pauses in every turn, without looking at a clock or a stop flag."""
+    """Whether the loop is idle, or pauses in every iteration, without checking a clock or a stop flag."""
     if re.search(r"monotonic|is_set", ast.unparse(loop.test)):
         return False
     steps = [ast.unparse(step) for step in loop.body]
@@ -56,7 +56,7 @@ def polls(loop: ast.While) -> bool:
 
 
 def unbounded_waits(node: ast.AST):
-    """(line, remedy) for each. What a coroutine awaits has the deadline of run_async."""
+    """Yield (line, remedy) for each wait. Awaited calls have the deadline of run_async."""
     if isinstance(node, ast.Await) or (
         isinstance(node, ast.Call)
         and getattr(node.func, "attr", "") in ("create_task", "ensure_future")

@@ -1,4 +1,4 @@
-"""asyncio: chunks of a scan, and on which thread a call runs."""
+"""asyncio: chunked scans, and the thread on which a call runs."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ def test_a_scan_over_several_chunks_loses_nothing():
 
 
 @pytest.mark.parametrize("reads,writes", [(False, False), (True, True), (False, True)])
-def test_where_calls_run(reads, writes):
-    """A call whose kind may wait runs on another thread, one that cannot runs here."""
+def test_only_blocking_calls_run_on_another_thread(reads, writes):
+    """A call that may block runs on another thread. Other calls run on the event loop."""
     seen = {}
 
     async def main():
@@ -55,11 +55,11 @@ def test_where_calls_run(reads, writes):
     assert (seen["read"] != own, seen["write"] != own, seen["wait"] != own) == (reads, writes, True)
 
 
-def test_calls_of_any_length_leave_the_loop_also_in_memory():
+def test_unbounded_calls_run_off_the_event_loop_even_in_memory():
     seen = []
 
     class Name(str):
-        """Tells which threads look for the collection."""
+        """Records the threads that look up the collection."""
 
         __slots__ = ()
 
@@ -71,7 +71,7 @@ def test_calls_of_any_length_leave_the_loop_also_in_memory():
 
     jobs, own = Name("jobs"), threading.get_ident()
 
-    async def is_here(call):
+    async def runs_on_loop(call):
         seen.clear()
         await call
         return seen[-1] == own
@@ -84,19 +84,19 @@ def test_calls_of_any_length_leave_the_loop_also_in_memory():
                 ((f"j{n}", {"state": "new", "n": n, "last": n == 4999}) for n in range(5000)),
             )
             put = velocity.BatchOperation("put", jobs, "a", {})
-            assert not await is_here(db.batch([put]))
-            assert not await is_here(db.transact([], [put], []))
+            assert not await runs_on_loop(db.batch([put]))
+            assert not await runs_on_loop(db.transact([], [put], []))
 
             def claim(**filter):
                 return db.find_one_and_update(jobs, filter, {"state": "run"}, "n")
 
-            assert not await is_here(claim(state="new"))
+            assert not await runs_on_loop(claim(state="new"))
             await db.create_index("jobs", ["state", "n"])
-            await db.find_one("jobs", {"state": "new"}, "n")  # its plan is known from now on
-            assert await is_here(claim(state="new"))
-            assert not await is_here(claim(state="absent"))
+            await db.find_one("jobs", {"state": "new"}, "n")  # caches the plan
+            assert await runs_on_loop(claim(state="new"))
+            assert not await runs_on_loop(claim(state="absent"))
             await db.find_one("jobs", {"state": "new", "last": True}, "n")
-            assert not await is_here(claim(state="new", last=True))
+            assert not await runs_on_loop(claim(state="new", last=True))
             assert await db.count("jobs", {"state": "run"}) == 3
 
     run_async(main())

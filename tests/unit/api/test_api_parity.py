@@ -25,13 +25,13 @@ def parameters(method):
 COLLECTION, DATABASE, TRANSACTION = map(methods, (Collection, VelocityDB, Transaction))
 
 
-def test_there_is_something_to_compare():
+def test_methods_are_discovered():
     assert {"get", "insert", "scan", "compare_and_swap"} <= COLLECTION
     assert {"batch", "transaction", "flush"} <= DATABASE
 
 
 @pytest.mark.parametrize("name", sorted(COLLECTION))
-def test_the_database_has_it_with_the_collection_first(name):
+def test_database_has_each_collection_method(name):
     assert parameters(getattr(VelocityDB, name))[:2] == ["self", "collection"]
     own = list(method_signature(getattr(Collection, name), first=("self",)).parameters)[1:]
     assert parameters(getattr(VelocityDB, name))[2:] == own
@@ -45,24 +45,24 @@ def test_the_database_has_it_with_the_collection_first(name):
         (Transaction, velocity.aio.AsyncTransaction),
     ],
 )
-def test_asyncio_has_it(kind, mirror):
+def test_asyncio_has_each_method(kind, mirror):
     for name in sorted(methods(kind) - {"memoize", "transaction"}):
         method = getattr(mirror, name)
         is_async = inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method)
-        assert is_async or name == "watch", name  # which gives an asynchronous iterator
+        assert is_async or name == "watch", name  # watch returns an asynchronous iterator
         own = list(method_signature(getattr(kind, name), first=("self",)).parameters)
         assert parameters(method) == own, name
         assert method.__name__ == name
 
 
-def test_help_shows_them():
+def test_help_shows_the_generated_methods():
     # From 3.13 on long signatures are broken over lines.
     text = "".join(pydoc.render_doc(VelocityDB, renderer=pydoc.plaintext).split()).replace("|", "")
     assert "get(self,collection,id:'str',default:'Any'=None,*,consistency:'Level'=None)" in text
     assert "compare_and_swap(self,collection" in text
 
 
-def test_a_transaction_has_the_document_verbs():
+def test_transaction_has_the_document_methods():
     assert {"get", "get_many", "insert", "add", "put", "update", "replace", "delete"} <= TRANSACTION
     for name in sorted(TRANSACTION - {"commit", "rollback"}):
         assert parameters(getattr(Transaction, name))[:2] == ["self", "collection"], name

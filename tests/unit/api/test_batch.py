@@ -1,4 +1,4 @@
-"""Batches and transact: errors name the operation, and retries meet rival writers."""
+"""Batches and transact: errors identify the operation, and retries handle concurrent writers."""
 
 from __future__ import annotations
 
@@ -32,15 +32,27 @@ def op(kind, id, fields=None, **more):
 
 
 WRONG = {
-    "kind": (op("upsert", "x", {}), QueryError, "'upsert' is no kind; allowed: insert, put"),
-    "get": (op("get", "a"), QueryError, "'get' is no kind"),
-    "no id": (op("put", None, {}), SchemaError, "id wants a string, not None"),
-    "no fields": (op("put", "x"), SchemaError, "fields wants an object, not NoneType"),
-    "delete with fields": (op("delete", "a", {}), QueryError, "neither fields nor ttl"),
-    "delete with ttl": (op("delete", "a", ttl=5), QueryError, "neither"),
+    "kind": (
+        op("upsert", "x", {}),
+        QueryError,
+        "kind must be one of 'insert', 'put'.*got 'upsert'",
+    ),
+    "get": (op("get", "a"), QueryError, "kind must be one of .*got 'get'"),
+    "no id": (op("put", None, {}), SchemaError, "id must be a string, got None"),
+    "no fields": (op("put", "x"), SchemaError, "fields must be a dict, got NoneType"),
+    "delete with fields": (
+        op("delete", "a", {}),
+        QueryError,
+        "delete does not accept fields or ttl",
+    ),
+    "delete with ttl": (op("delete", "a", ttl=5), QueryError, "does not accept fields or ttl"),
     "no collection": (BatchOperation("put", "nowhere", "x", {}), NotFoundError, "nowhere"),
-    "collection": (BatchOperation("put", 5, "x", {}), QueryError, "collection wants a name"),
-    "not one": (("put", "users", "x", {}), QueryError, "BatchOperation, not tuple"),
+    "collection": (
+        BatchOperation("put", 5, "x", {}),
+        QueryError,
+        "collection must be a string, got 5",
+    ),
+    "not one": (("put", "users", "x", {}), QueryError, "BatchOperation, got tuple"),
     "taken": (op("insert", "a", {}), DuplicateKeyError, "'a'"),
     "absent": (op("update", "x", {"n": 1}), NotFoundError, "'x'"),
     "operators on absent": (op("update", "x", {"$inc": {"n": 1}}), NotFoundError, "'x'"),
@@ -52,19 +64,19 @@ WRONG = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_errors_name_the_position(name, db):
-    wrong, error, says = WRONG[name]
+def test_errors_report_the_operation_index(name, db):
+    wrong, error, message = WRONG[name]
     good = [op("put", "g1", {}), op("put", "g2", {})]
-    with pytest.raises(error, match=f"operation 2: .*{says}"):
+    with pytest.raises(error, match=f"operation 2: .*{message}"):
         db.batch([*good, wrong, op("put", "g3", {})])
     assert list(db["users"]) == ["a"]
     if name != "get":
-        with pytest.raises(error, match=f"operation 2: .*{says}"):
+        with pytest.raises(error, match=f"operation 2: .*{message}"):
             db.transact(then=[*good, wrong])
     assert list(db["users"]) == ["a"]
 
 
-def test_versions(db):
+def test_batch_returns_versions(db):
     assert db.batch([op("put", "a", {}), op("delete", "a"), op("delete", "a")]) == [2, 1, 0]
     operators = [op("put", "b", {"n": 1}), op("update", "b", {"$inc": {"n": 1}}), op("delete", "x")]
     assert db.batch(operators) == [1, 2, 0]
@@ -72,18 +84,18 @@ def test_versions(db):
 
 
 COMPARES = {
-    "unknown": ({"collection": "users", "id": "a", "feilds": {}}, "unknown 'feilds'"),
+    "unknown": ({"collection": "users", "id": "a", "feilds": {}}, "unknown key 'feilds'"),
     "missing": ({"collection": "users", "version": 1}, "'id' is missing"),
-    "nothing": (Compare("users", "a"), "says nothing"),
-    "type": (("users", "a"), "wants a Compare or a mapping, not tuple"),
-    "fields": (Compare("users", "a", fields=5), "wants an object, not int"),
+    "nothing": (Compare("users", "a"), "at least one of fields, version and exists is required"),
+    "type": (("users", "a"), "expected a Compare or a dict, got tuple"),
+    "fields": (Compare("users", "a", fields=5), "fields must be a dict, got int"),
 }
 
 
 @pytest.mark.parametrize("name", COMPARES)
-def test_wrong_comparisons(name, db):
-    wrong, says = COMPARES[name]
-    with pytest.raises(QueryError, match=f"compare 1: .*{says}"):
+def test_invalid_comparisons_are_rejected(name, db):
+    wrong, message = COMPARES[name]
+    with pytest.raises(QueryError, match=f"compare 1: .*{message}"):
         db.transact(compare=[Compare("users", "a", version=1), wrong])
 
 
@@ -94,8 +106,8 @@ def test_comparisons_as_mappings(db):
 
 
 @pytest.mark.parametrize("reading", [False, True], ids=["plain", "reading"])
-def test_rivals_retry_until_all_are_counted(reading, db):
-    """Each thread adds to what it has read, by transact; a lost update would show in the sum."""
+def test_concurrent_transact_loses_no_update(reading, db):
+    """Each thread increments the value that it read. A lost update would show in the sum."""
     more = [op("get", "a")] if reading else []
 
     def add():
@@ -115,7 +127,7 @@ def test_rivals_retry_until_all_are_counted(reading, db):
     assert db["users"]["a"]["n"] == 401
 
 
-def test_operators_of_rival_batches_add_up(db):
+def test_concurrent_batches_lose_no_increment(db):
     def add():
         for _ in range(100):
             db.batch([op("update", "a", {"$inc": {"n": 1}}), op("put", "last", {})])
@@ -128,8 +140,8 @@ def test_operators_of_rival_batches_add_up(db):
     assert db["users"]["a"]["n"] == 401
 
 
-def test_a_rival_between_comparison_and_write(db, monkeypatch):
-    """The comparison held when it was read and holds no longer: the other branch is taken."""
+def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monkeypatch):
+    """If a concurrent write invalidates the comparison, the other branch is applied."""
     apply = velocity.py.api.transact.apply_plain
     rivals = [7]
 
@@ -145,8 +157,8 @@ def test_a_rival_between_comparison_and_write(db, monkeypatch):
     assert list(db["users"]) == ["a", "c"]
 
 
-def test_a_rival_that_takes_the_id(db, monkeypatch):
-    """What made the batch fail has gone when it is looked for: the first error counts."""
+def test_duplicate_key_error_survives_a_concurrent_delete(db, monkeypatch):
+    """If the duplicate is deleted before the batch can locate it, the original error is raised."""
     perform = velocity.py.api.batch.perform
 
     def perform_after_rival(*arguments):

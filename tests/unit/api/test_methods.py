@@ -107,7 +107,7 @@ def test_the_protocol_has_exactly_the_released_calls(target):
     ids=lambda call: call["method"],
 )
 def test_no_other_call_is_accepted(call):
-    with pytest.raises(QueryError, match="knows no call"):
+    with pytest.raises(QueryError, match="does not support the method"):
         parse(call)
 
 

@@ -102,7 +102,7 @@ def test_endless_conflicts_time_out(connect):
     assert caught.value.outcome == "not-applied"
 
 
-def test_stamps_rise_across_a_delete_by_a_clock_that_is_ahead(connect):
+def test_timestamps_increase_across_a_delete_with_clock_skew(connect):
     items, other = connect(), connect()
     ahead = time.time_ns() + HOUR
 

@@ -1,4 +1,4 @@
-"""Tree: order, edges of sizes, splitting, fill, merging, reserving, ranges, building."""
+"""B-tree: order, size limits, splits, fill factor, merges, reservations and ranges."""
 
 import random
 
@@ -7,7 +7,7 @@ import pytest
 from velocity._core.testing.memory import BTree, LimitError
 
 NODE = 4096
-SMALL = 2048  # bytes of a leaf, and of a node above leaves, until a key over SMALL_KEY_MAX comes
+SMALL = 2048  # bytes of a leaf, and of a node above leaves, while no key exceeds SMALL_KEY_MAX
 SMALL_KEY_MAX = 300
 KEY_MAX = 1100
 
@@ -20,7 +20,7 @@ def tree():
 
 
 def entries(count, values=None, seed=1):
-    """As an index has them: a type byte, a value of 8 bytes, a hash of 8 bytes."""
+    """Return index entries: a type byte, an 8-byte value and an 8-byte hash."""
     rng = random.Random(seed)
     return [
         b"\x20"
@@ -36,7 +36,7 @@ def fill(tree, keys):
 
 
 def per_entry(tree, keys):
-    """Bytes beyond those of the keys."""
+    """Return the memory overhead per key, in bytes."""
     return (tree.memory - sum(map(len, keys))) / len(keys)
 
 
@@ -48,7 +48,7 @@ def test_an_empty_tree_is_one_leaf(tree):
     assert not tree.remove(b"a")
 
 
-def test_keys_are_a_set_in_the_order_of_bytes(tree):
+def test_keys_are_unique_and_sorted_bytewise(tree):
     keys = [
         b"",
         b"\0",
@@ -99,8 +99,8 @@ def test_a_shared_prefix_is_stored_once(tree):
     assert tree.memory / len(keys) < 50
 
 
-def test_strays_around_a_shared_prefix_do_not_get_nodes_of_their_own(tree):
-    """Each is outside the prefix of a full node, and nearer to it than the one before."""
+def test_keys_near_a_shared_prefix_share_nodes(tree):
+    """Each key is outside the prefix of a full node, and closer to it than the previous key."""
     fill(tree, [b"p" * 1000 + b"%04d" % n for n in range(300)])
     before = tree.memory
     for letter in range(255, ord("p"), -1):
@@ -113,7 +113,7 @@ def test_strays_around_a_shared_prefix_do_not_get_nodes_of_their_own(tree):
 
 @pytest.mark.parametrize("size", [SMALL_KEY_MAX, SMALL_KEY_MAX + 1, KEY_MAX])
 def test_long_keys_among_short_ones(tree, size):
-    """A leaf becomes large for a long key, whatever it holds, and stays in its place."""
+    """A long key enlarges its leaf, regardless of its contents. The leaf keeps its position."""
     rng = random.Random(size)
     short = [b"p" * 200 + rng.randbytes(8) for _ in range(2_000)]
     fill(tree, short)
@@ -141,8 +141,8 @@ def test_memory_per_entry(tree, order, beyond):
 
 @pytest.mark.parametrize("hashes", ["any", "up"])
 def test_few_distinct_values_fill_their_nodes(tree, hashes):
-    """As an index gets them that is built by walking a table: by value at random, and within each
-    value in the order of the hashes."""
+    """An index that is built by walking a hash table receives values in random order, and the
+    entries of each value in hash order."""
     keys = entries(50_000, values=10)
     if hashes == "up":
         keys.sort(key=lambda key: key[9:])
@@ -150,8 +150,8 @@ def test_few_distinct_values_fill_their_nodes(tree, hashes):
     assert per_entry(tree, keys) < (0 if hashes == "up" else 4)
 
 
-def test_keys_that_come_nearly_in_order_fill_their_nodes(tree):
-    """As ids do that several threads make from the time."""
+def test_nearly_sorted_keys_fill_their_nodes(tree):
+    """Time-based ids that several threads generate arrive in this order."""
     rng = random.Random(5)
     keys = [
         b"\x20" + (n + rng.randrange(16)).to_bytes(8, "big") + rng.randbytes(8)
@@ -165,7 +165,7 @@ def test_keys_that_come_nearly_in_order_fill_their_nodes(tree):
     assert per_entry(tree, keys) < 1
 
 
-def test_removing_gives_memory_back(tree):
+def test_removing_frees_memory(tree):
     keys = entries(30_000)
     fill(tree, keys)
     full = tree.memory
@@ -179,11 +179,11 @@ def test_removing_gives_memory_back(tree):
         assert tree.remove(key)
     tree.reserve(0)
     assert (tree.height, len(tree)) == (1, 0)
-    assert tree.memory <= 4 * NODE + 3 * SMALL  # what one insert may need stays
+    assert tree.memory <= 4 * NODE + 3 * SMALL  # the spares for one insert remain
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_removing_from_an_end_gives_memory_back(tree, reverse):
+def test_removing_from_one_end_frees_memory(tree, reverse):
     keys = sorted(entries(30_000), reverse=reverse)
     fill(tree, keys)
     for key in keys:
@@ -191,8 +191,8 @@ def test_removing_from_an_end_gives_memory_back(tree, reverse):
     assert (tree.height, len(tree)) == (1, 0)
 
 
-def test_what_was_reserved_suffices(tree):
-    """With the widest splits: three keys to a node, and none has room."""
+def test_reserved_inserts_allocate_nothing(tree):
+    """The worst case for splits: three keys per node, and every node is full."""
     rng = random.Random(3)
     fill(tree, [rng.randbytes(KEY_MAX) for _ in range(500)])
     keys = [rng.randbytes(KEY_MAX) for _ in range(300)]
@@ -204,7 +204,7 @@ def test_what_was_reserved_suffices(tree):
     assert tree.memory < memory
 
 
-def test_without_room_nothing_is_reserved():
+def test_reservation_over_the_budget_changes_nothing():
     tree = BTree(budget=12 << 20)
     keys = entries(1 << 20)
     inserted = []
@@ -234,7 +234,7 @@ def test_ranges(tree):
         assert tree.count_range(start, end) == count
 
 
-def test_entries_in_order_lie_close(tree):
+def test_sorted_entries_are_stored_densely(tree):
     keys = sorted(entries(20_000))
     fill(tree, keys)
     assert tree.scan() == keys

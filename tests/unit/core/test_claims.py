@@ -1,4 +1,4 @@
-"""The check of what files claim to be on disk (support/crash/claims.py): it finds each kind of claim, and only false ones."""
+"""support/crash/claims.py detects every kind of false durability claim, and accepts true ones."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def segment(*frames, base=1, durable=0, kind=1):
 
 
 def manifest(durable=0, last=0):
-    """last: of a sealed segment."""
+    """last: the last sequence number of a sealed segment."""
     listed = {
         "id": 1,
         "salt": 7,
@@ -58,7 +58,7 @@ FALSE = {
     "lag": {FIRST: [ONE, segment((1, UNKNOWN), (2, UNKNOWN), (3, 1))]},
     "lag in another segment": {FIRST: [ONE, TWO], SECOND: [b"", segment((3, 1), base=3)]},
     "manifest": {FIRST: [ONE, TWO], MANIFEST: [manifest(durable=2)]},
-    "a manifest that is being made": {
+    "a staged manifest": {
         FIRST: [ONE, TWO],
         f"{MANIFEST}.tmp": [b"", manifest(durable=2)],
     },
@@ -67,26 +67,26 @@ FALSE = {
 
 
 @pytest.mark.parametrize("files", FALSE.values(), ids=FALSE)
-def test_false_claims(files):
+def test_false_claims_are_detected(files):
     with pytest.raises(AssertionError, match=f"frame 2 in {FIRST} at .* but it is not"):
         check_claims(image(**files))
 
 
 @pytest.mark.parametrize("files", FALSE.values(), ids=FALSE)
-def test_the_same_once_it_is_synced(files):
+def test_claims_hold_once_data_and_name_are_synced(files):
     synced = files | {FIRST: files[FIRST][-1:]}
     check_claims(image(**synced))
     with pytest.raises(AssertionError, match=f"{FIRST} at .* but the name is not"):
         check_claims(image(unlisted=[FIRST], **synced))
 
 
-def test_a_claim_that_was_there_for_a_moment():
+def test_overwritten_false_claim_is_detected():
     """Its sector may have reached the disk."""
     with pytest.raises(AssertionError, match="but it is not"):
         check_claims(image(**{FIRST: [ONE, segment((1, UNKNOWN), durable=2), TWO]}))
 
 
-def test_what_claims_nothing():
+def test_files_without_claims_pass():
     check_claims(image(**{FIRST: [bytes(4096), TWO], MANIFEST: [manifest(durable=0)]}))
     check_claims(image(unlisted=[FIRST], **{FIRST: [b"", TWO], MANIFEST: [b"", manifest()[:20]]}))
     check_claims(image(**{FIRST: [ONE, TWO], SECOND: [segment((1, 0), kind=2)]}))

@@ -1,4 +1,4 @@
-"""Values to bytes and back: every type, the edges of every tag, reading single fields."""
+"""Encoding and decoding: every type, the limits of every type tag, and single-field reads."""
 
 import collections
 import struct
@@ -20,7 +20,7 @@ def codec():
 
 
 def stored(codec, value):
-    """The bytes of one value: those of {"v": value} without the count of fields and the number."""
+    """Return the encoding of {"v": value} without the field count and the name number."""
     body = codec.encode({"v": value})
     codec.validate(body)
     assert body[:2] == b"\x01\x01"
@@ -97,12 +97,12 @@ def round_trip(codec, value):
     ],
     ids=lambda v: repr(v)[:24],
 )
-def test_bytes_of_a_value(codec, value, data):
+def test_encoding_of_each_value(codec, value, data):
     assert stored(codec, value) == data
     round_trip(codec, value)
 
 
-def test_nothing_is_stored_of_an_empty_document(codec):
+def test_empty_document_is_one_byte(codec):
     assert codec.encode({}) == b"\x00"
     assert codec.decode(b"\x00") == {}
     codec.validate(b"\x00")
@@ -118,7 +118,7 @@ def test_nan_keeps_its_bits(codec):
     "text",
     ["a\0b", "ü", "日本語", "a😀b", "\U0010ffff", "\uffff", "\x7f\x80", "é" * 70_000, "x" * 70_000],
 )
-def test_text(codec, text):
+def test_strings_round_trip(codec, text):
     round_trip(codec, text)
 
 
@@ -141,11 +141,11 @@ def test_text(codec, text):
         datetime(1900, 3, 1, tzinfo=UTC),
     ],
 )
-def test_times(codec, time):
+def test_datetimes_round_trip(codec, time):
     assert round_trip(codec, time).isoformat() == time.isoformat()
 
 
-def test_every_day_of_four_centuries_is_the_day_that_python_counts(codec):
+def test_every_day_of_four_centuries_round_trips(codec):
     day, times = timedelta(days=1, seconds=1), []
     moment = datetime(1796, 1, 1, tzinfo=UTC)
     while moment.year < 2204:
@@ -154,13 +154,13 @@ def test_every_day_of_four_centuries_is_the_day_that_python_counts(codec):
     assert codec.decode(codec.encode({"t": times})) == {"t": times}
 
 
-def test_times_of_nanoseconds_are_rounded_down():
+def test_nanoseconds_are_rounded_down():
     assert decode_time(1_999) == datetime(1970, 1, 1, 0, 0, 0, 1, UTC)
     assert decode_time(-1) == datetime(1969, 12, 31, 23, 59, 59, 999_999, UTC)
     assert decode_time(-1_000) == datetime(1969, 12, 31, 23, 59, 59, 999_999, UTC)
 
 
-def test_nested_as_deep_as_allowed(codec):
+def test_maximum_nesting_depth(codec):
     value = 7
     for level in range(128):
         value = [value] if level % 2 else {"in": value}
@@ -172,7 +172,7 @@ def test_subclasses_are_stored_as_their_base(codec):
         __slots__ = ()
 
         def __str__(self):
-            raise AssertionError("not to be called")
+            raise AssertionError("must not be called")
 
     class Number(int):
         pass
@@ -212,7 +212,7 @@ def test_an_ordered_dict_keeps_its_own_order(codec):
     assert list(codec.decode(codec.encode(doc))) == ["b", "c", "a"]
 
 
-def test_any_mapping(codec):
+def test_any_mapping_is_accepted(codec):
     chain = collections.ChainMap({"a": MappingProxyType({"b": 1})}, {"c": 2})
     assert codec.decode(codec.encode(chain)) == {"a": {"b": 1}, "c": 2}
 
@@ -226,7 +226,7 @@ def test_documents_of_sixteen_mebibytes(codec):
     assert same(codec.decode(codec.encode(many)), many)
 
 
-def test_fields_one_by_one(codec):
+def test_single_field_access(codec):
     body = codec.encode({"a": 1, "": "empty", "ü": "umlaut", "n" * 300: "long", "ü" * 200: "both"})
     assert codec.field_names(body) == ["a", "", "ü", "n" * 300, "ü" * 200]
     for name, value in codec.decode(body).items():
@@ -239,12 +239,12 @@ def test_fields_one_by_one(codec):
         assert not codec.has_field(body, absent)
         with pytest.raises(KeyError):
             codec.decode_field(body, absent)
-    with pytest.raises(TypeError, match="not 'int'"):
+    with pytest.raises(TypeError, match="must be a string, got int"):
         codec.has_field(body, 1)
-    assert codec.number("b") == 0  # asking does not number a name
+    assert codec.number("b") == 0  # a lookup does not assign a number
 
 
-def test_keys_are_shared_and_small_values_cost_nothing(codec):
+def test_decoded_keys_are_interned(codec):
     name = "".join(["sha", "red"])
     body = codec.encode({name: 5})
     one, two = codec.decode(body), codec.decode(body)
@@ -260,7 +260,7 @@ def test_decoding_keeps_no_reference(codec):
         return {"v": [float("1.5"), "".join(["text"] * 30), bytes([1, 2])], "name": "text"}
 
     body = codec.encode(plain())
-    for _ in range(3):  # what is made once, such as the shape, may keep the names
+    for _ in range(3):  # cached objects, such as the shape, may reference the names
         decoded = codec.decode(body)
     key = next(iter(decoded))
     before = sys.getrefcount(key)

@@ -41,7 +41,7 @@ def test_every_number_of_fields(codec, count):
 
 
 @pytest.mark.parametrize("count", [1, 5, 6, 16])
-def test_changes_stay_in_the_dict_that_is_changed(codec, count):
+def test_decoded_dicts_are_independent(codec, count):
     fields = {f"field{i}": f"value{i}" for i in range(count)}
     body = codec.encode(fields)
     one = decoded(codec, fields)
@@ -60,7 +60,7 @@ def test_changes_stay_in_the_dict_that_is_changed(codec, count):
     assert codec.decode(body) == fields
 
 
-def test_the_garbage_collector_knows_what_it_must(codec):
+def test_garbage_collector_tracks_dicts_with_containers(codec):
     inner = decoded(codec, {"a": [1], "b": 2})
     assert gc.is_tracked(inner)
     inner["a"].append(inner)  # a cycle, which only the collector can free
@@ -68,12 +68,12 @@ def test_the_garbage_collector_knows_what_it_must(codec):
         assert decoded(codec, {"v": [{"a": 1, "b": last}] * 20})
     del inner
     assert gc.collect() > 0
-    plain, as_ever = decoded(codec, {"a": 1, "b": "text"}), {"a": 1}
-    as_ever["b"] = "text"
-    assert gc.is_tracked(plain) == gc.is_tracked(as_ever)
+    plain, ordinary = decoded(codec, {"a": 1, "b": "text"}), {"a": 1}
+    ordinary["b"] = "text"
+    assert gc.is_tracked(plain) == gc.is_tracked(ordinary)
 
 
-def test_many_shapes_take_turns(codec):
+def test_many_interleaved_shapes(codec):
     rows = [{f"n{i}_{k}": [i, k] for k in range(1 + i % 17)} for i in range(200)]
     bodies = [codec.encode(row) for row in rows]
     for _ in range(3):
@@ -85,7 +85,7 @@ def test_many_shapes_take_turns(codec):
         assert list(codec.decode(codec.encode(backward))) == ["b", "a"]
 
 
-def test_malformed_after_a_good_start(codec):
+def test_malformed_body_with_a_known_shape_prefix(codec):
     decoded(codec, {"a": 1, "b": 2, "c": 3})
     for bad in (
         b"\x03\x01\x91\x02\x92\x03\x0f\x01\xff",
@@ -96,15 +96,15 @@ def test_malformed_after_a_good_start(codec):
             with pytest.raises(ValueError, match="malformed|invalid start byte"):
                 codec.decode(bad)
     for _ in range(5):
-        assert codec.decode(b"\x02\x01\x91\x01\x92") == {"a": 2}  # a name twice: no shape
+        assert codec.decode(b"\x02\x01\x91\x01\x92") == {"a": 2}  # duplicate name: no shape
     decoded(codec, {"a": 1, "b": 2, "c": 3})
 
 
-def test_names_past_the_numbered_ones_need_no_shape(codec):
+def test_inline_names_need_no_shape(codec):
     assert decoded(codec, {"a": 1, "x" * 300: {"a": 2, "b": 3}, "b": {"a": 4, "b": 5}})
 
 
-def test_shapes_are_made_and_their_memory_is_counted(codec):
+def test_shape_memory_is_counted(codec):
     body = codec.encode({"a": 1, "b": 2})
     codec.decode(body)
     before = codec.memory

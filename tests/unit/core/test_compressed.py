@@ -20,18 +20,18 @@ DATA = {
 
 
 @pytest.mark.parametrize("data", DATA.values(), ids=DATA)
-def test_blocks_come_back(data):
+def test_blocks_round_trip(data):
     for size in {len(data), *range(min(len(data), 40)), len(data) // 3}:
-        packed = block_compress(data[:size])
-        assert block_decompress(packed, size) == data[:size]
+        compressed = block_compress(data[:size])
+        assert block_decompress(compressed, size) == data[:size]
         with pytest.raises(ValueError):
-            block_decompress(packed, size + 1)
+            block_decompress(compressed, size + 1)
 
 
-def test_any_bytes_are_unpacked_or_refused():
-    packed = bytearray(block_compress(DATA["documents"]))
+def test_corrupt_blocks_decompress_or_raise():
+    compressed = bytearray(block_compress(DATA["documents"]))
     for _ in range(5000):
-        broken = bytearray(packed)
+        broken = bytearray(compressed)
         for _ in range(3):
             broken[RANDOM.randrange(len(broken))] = RANDOM.randrange(256)
         try:
@@ -73,7 +73,7 @@ def test_compacted_documents_take_less_than_half(durable, tmp_path):
 
 
 @pytest.mark.parametrize("size", [1, 4000, 300_000])
-def test_documents_lie_across_blocks(persistent, size):
+def test_documents_span_blocks(persistent, size):
     db = persistent.open(cache_size=1)
     files = db.create_collection("files")
     documents = {f"f{n}": {"data": RANDOM.randbytes(size), "text": "x" * size} for n in range(9)}
@@ -85,7 +85,7 @@ def test_documents_lie_across_blocks(persistent, size):
     assert db["files"]["f3"].to_dict() == documents["f3"]
 
 
-def test_a_damaged_block_is_named(persistent):
+def test_corrupt_block_reports_its_file_and_offset(persistent):
     db = persistent.open(cache_size=1)
     fill(db)
     db.compact()

@@ -1,4 +1,4 @@
-"""Epochs: what a pin holds, what an unpinned one lets go, waiting, forks."""
+"""Epoch-based reclamation: pins, retired blocks, waiting and forks."""
 
 import os
 import threading
@@ -18,7 +18,7 @@ def slab():
     s.check()
 
 
-def test_without_pins_a_collection_frees_everything(slab):
+def test_without_pins_everything_is_reclaimed(slab):
     for _ in range(50):
         slab.retire(slab.alloc(100))
     assert slab.used == 50 * 104 == slab.retired_bytes
@@ -26,7 +26,7 @@ def test_without_pins_a_collection_frees_everything(slab):
     assert slab.used == 0 == slab.retired_bytes
 
 
-def test_a_pin_holds_what_is_retired_after_it(slab):
+def test_pin_protects_blocks_retired_after_it(slab):
     ref = slab.alloc(100)
     slab.write(ref, b"x" * 100)
     with Pin():
@@ -38,7 +38,7 @@ def test_a_pin_holds_what_is_retired_after_it(slab):
     assert slab.used == 0
 
 
-def test_a_pin_taken_after_a_collection_holds_only_what_is_retired_later(slab):
+def test_later_pin_protects_only_later_retirements(slab):
     with Pin():
         slab.retire(slab.alloc(100))
         assert slab.collect() == 1
@@ -49,7 +49,7 @@ def test_a_pin_taken_after_a_collection_holds_only_what_is_retired_later(slab):
         assert slab.used == 8
 
 
-def test_the_oldest_pin_decides(slab):
+def test_oldest_pin_limits_reclamation(slab):
     old = Pin()
     slab.retire(slab.alloc(100))
     slab.collect()
@@ -62,7 +62,7 @@ def test_the_oldest_pin_decides(slab):
     assert slab.collect() == 0
 
 
-def test_collections_advance_the_epoch(slab):
+def test_reclamation_advances_the_epoch(slab):
     before = memory.epoch()
     slab.retire(slab.alloc(8))
     slab.collect()
@@ -71,7 +71,7 @@ def test_collections_advance_the_epoch(slab):
     assert memory.epoch() == before + 1
 
 
-def test_retiring_frees_now_and_then_by_itself(slab):
+def test_retiring_reclaims_periodically(slab):
     most = 0
     for _ in range(10_000):
         slab.retire(slab.alloc(64))
@@ -87,7 +87,7 @@ def test_large_blocks_are_freed_sooner(slab):
     assert most < 3 << 20
 
 
-def test_a_stuck_reader_makes_collections_rarer(slab):
+def test_stuck_reader_makes_reclamation_back_off(slab):
     with Pin():
         before = memory.epoch()
         for _ in range(20_000):
@@ -109,7 +109,7 @@ def test_the_ring_keeps_its_order_while_it_wraps_and_grows(slab):
     assert slab.used == 0
 
 
-def test_a_closed_pin_holds_nothing(slab):
+def test_closed_pin_has_no_epoch(slab):
     pin = Pin()
     assert pin.epoch == memory.epoch()
     pin.close()
@@ -160,13 +160,13 @@ def _status_of(child):
     return os.waitstatus_to_exitcode(waitpid(pid)[1])
 
 
-def test_a_fork_bumps_the_generation_in_the_child_alone():
+def test_fork_increments_the_generation_only_in_the_child():
     before = memory.fork_generation()
     assert _status_of(lambda: memory.fork_generation() == before + 1) == 0
     assert memory.fork_generation() == before
 
 
-def test_pins_of_lost_threads_hold_nothing_in_the_child(slab):
+def test_inherited_pins_are_released_in_the_child(slab):
     def child():
         slab.retire(slab.alloc(64))
         return pin.epoch == 0 and slab.collect() == 0

@@ -1,4 +1,4 @@
-"""What tests see and set of the engine's calls on files: faults, watching, small segments; and the disk made from it."""
+"""Test hooks for file I/O (faults, the file observer, segment size), and the simulated disk."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def seen():
     engine.file_watch(None)
 
 
-def test_each_call_is_shown_before_and_after(seen, tmp_path):
+def test_observer_is_called_before_and_after_each_call(seen, tmp_path):
     velocity.open(tmp_path / "data", storage_mode="persistent").close()
     manifest, temporary = str(tmp_path / "data/MANIFEST"), str(tmp_path / "data/MANIFEST.tmp")
     made = [(point, path, to, done) for point, path, to, done, _ in seen if path == temporary]
@@ -41,7 +41,7 @@ def test_each_call_is_shown_before_and_after(seen, tmp_path):
     assert len(seen) == count
 
 
-def test_a_call_that_fails_is_shown_with_its_error(seen, tmp_path):
+def test_observer_receives_the_error_of_a_failed_call(seen, tmp_path):
     with fault("sync", errno.EIO), pytest.raises(StorageError):
         velocity.open(tmp_path / "data", storage_mode="persistent")
     assert [(done, error) for point, _, _, done, error in seen if point == "sync"] == [
@@ -50,7 +50,7 @@ def test_a_call_that_fails_is_shown_with_its_error(seen, tmp_path):
     ]
 
 
-def test_what_a_fault_may_be():
+def test_invalid_faults_are_rejected():
     for wrong in (("none", 0, 1), ("open", -1, 1), ("open", 0, 0), ("open", 0, 1, False, True)):
         with pytest.raises(ValueError, match="no such fault"):
             engine.fault_set(*wrong)
@@ -68,7 +68,7 @@ def test_small_segments(small_segments, tmp_path):
 
 
 def outcomes(image, root, count=250):
-    """How many documents each of some crash states has."""
+    """Return the document counts found in a sample of crash states."""
     chance = random.Random("outcomes")
     found = set()
     root.mkdir()
@@ -80,8 +80,8 @@ def outcomes(image, root, count=250):
     return found
 
 
-def test_what_was_not_synced_may_be_lost_and_what_was_is_not(disk, tmp_path):
-    """The simulated disk has teeth: it loses all that it may, and nothing else."""
+def test_simulated_disk_loses_only_unsynced_data(disk, tmp_path):
+    """The simulated disk can lose any unsynced data, and nothing else."""
     db = velocity.open(disk.directory, storage_mode="persistent", flush_interval=3600)
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"data": bytes(600)}) for n in range(3))
@@ -98,8 +98,8 @@ def test_what_was_not_synced_may_be_lost_and_what_was_is_not(disk, tmp_path):
         db.close()
 
 
-def test_an_image_is_the_last_one_once_nobody_watches(tmp_path):
-    """The engine goes on: it syncs, unseen, and writes down that it did. The one is not to be seen without the other."""
+def test_disk_image_is_frozen_when_observation_ends(tmp_path):
+    """The engine keeps syncing unobserved. An image must not show the watermark without the sync."""
     write_files(tmp_path / "data", {})
     disk = Disk(tmp_path / "data")
     with watched(disk):
@@ -110,14 +110,14 @@ def test_an_image_is_the_last_one_once_nobody_watches(tmp_path):
     db.flush()
     assert disk.image() == last
     disk.on_call = lambda *call: pytest.fail(f"shown: {call}")
-    for done in (False, True):  # a call that was on its way, on a file that came unseen
+    for done in (False, True):  # a call in flight, on a file that was created unobserved
         disk.called("sync", str(disk.directory / "0000000009.seg"), None, done, 0)
     assert disk.image() == last
     db.close()
 
 
-def test_a_segment_that_was_trimmed_is_still_looked_at(disk, tmp_path):
-    """Unused room is given back after a second without a write. That cuts the file, and it stays mapped."""
+def test_trimmed_segment_is_still_observed(disk, tmp_path):
+    """After an idle second, the engine truncates preallocated space. The file stays mapped."""
     db = velocity.open(disk.directory, storage_mode="persistent", flush_interval=0.01)
     shown = []
     disk.on_call = lambda point, name, done: shown.append(point)

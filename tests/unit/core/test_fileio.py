@@ -1,4 +1,4 @@
-"""File calls: that each does what it says, fails when told, and leaves nothing half done."""
+"""File I/O: results, injected faults, and no partial effects after a failure."""
 
 import errno
 import faulthandler
@@ -42,7 +42,7 @@ def failure(call, *arguments):
 def test_write_read_truncate_size(fd):
     storage.file_write(fd, 4, b"abcdef")
     assert storage.file_read(fd, 0, 10) == b"\0\0\0\0abcdef"
-    assert storage.file_read(fd, 6, 10) == b"cdef"  # ends early at the end of the file
+    assert storage.file_read(fd, 6, 10) == b"cdef"  # a short read at the end of the file
     assert storage.file_read(fd, 99, 10) == b""
     storage.file_truncate(fd, 6)
     assert storage.file_size(fd) == 6
@@ -51,7 +51,7 @@ def test_write_read_truncate_size(fd):
     assert storage.file_read(fd, 4, 0) == b""
 
 
-def test_open_names_the_path_and_what_to_do(tmp_path):
+def test_open_error_reports_the_path_and_cause(tmp_path):
     error = failure(storage.file_open, tmp_path / "absent", READ)
     assert (error.errno, error.filename) == (errno.ENOENT, str(tmp_path / "absent"))
     assert error.strerror == "cannot open the file: No such file or directory"
@@ -62,7 +62,7 @@ def test_a_descriptor_is_closed_on_exec(fd):
     assert not os.get_inheritable(fd)
 
 
-def test_a_wrong_descriptor_fails_everywhere(tmp_path):
+def test_invalid_descriptor_fails_every_call(tmp_path):
     for call, arguments in [
         (storage.file_read, (0, 1)),
         (storage.file_write, (0, b"x")),
@@ -75,7 +75,7 @@ def test_a_wrong_descriptor_fails_everywhere(tmp_path):
         assert failure(call, -1, *arguments).errno == errno.EBADF
 
 
-def test_allocate_grows_with_zeros_and_keeps_what_is_there(fd):
+def test_allocate_zero_fills_and_keeps_existing_data(fd):
     storage.file_write(fd, 0, b"data")
     storage.file_allocate(fd, 4096, 8192)
     assert storage.file_size(fd) == 12288
@@ -84,24 +84,24 @@ def test_allocate_grows_with_zeros_and_keeps_what_is_there(fd):
     storage.file_allocate(fd, 0, 0)
 
 
-def test_allocate_writes_zeros_where_the_file_system_cannot(fd):
+def test_allocate_falls_back_to_writing_zeros(fd):
     fault_set("allocate", 0, errno.EOPNOTSUPP)
     storage.file_allocate(fd, 100, 40000)
     assert storage.file_read(fd, 0, 99999) == bytes(40100)
     assert os.fstat(fd).st_blocks * 512 >= 40000
 
 
-def test_a_full_disk_says_what_was_wanted_and_what_to_do(fd):
+def test_full_disk_error_reports_the_size_and_remedy(fd):
     fault_set("allocate", 0, errno.ENOSPC)
     error = failure(storage.file_allocate, fd, 0, 1 << 20)
     assert error.strerror == (
-        "cannot grow the log by 1048576 bytes: No space left on device; free some space: 1 MiB is enough to "
-        "open it and delete documents"
+        "cannot grow the log by 1048576 bytes: No space left on device. Free disk space: 1 MiB is enough to "
+        "open the database and delete documents"
     )
     assert storage.file_size(fd) == 0
 
 
-def test_an_allocation_that_really_fails_leaves_the_size(fd, tmp_path):
+def test_failed_allocation_keeps_the_file_size(fd, tmp_path):
     """In a child, because a limit on file sizes cannot be raised again."""
     code = """
         import errno, os, resource, signal, sys
@@ -133,7 +133,7 @@ def test_rename_and_remove(tmp_path):
     assert failure(storage.file_remove, tmp_path).errno in (errno.EISDIR, errno.EPERM)
 
 
-def test_directories_are_made_with_their_parents(tmp_path, monkeypatch):
+def test_directories_are_created_with_their_parents(tmp_path, monkeypatch):
     storage.directory_make(tmp_path / "a" / "b" / "c")
     storage.directory_make(f"{tmp_path}/a//b/d//")
     storage.directory_make(tmp_path / "a")
@@ -150,7 +150,7 @@ def test_directories_are_made_with_their_parents(tmp_path, monkeypatch):
     storage.directory_sync(tmp_path)
 
 
-def test_a_file_is_no_directory(tmp_path, fd):
+def test_directory_calls_reject_invalid_paths(tmp_path, fd):
     assert failure(storage.directory_make, tmp_path / "file").errno == errno.ENOTDIR
     assert failure(storage.directory_make, tmp_path / "file" / "x").errno == errno.ENOTDIR
     assert failure(storage.directory_sync, tmp_path / "file").errno == errno.ENOTDIR
@@ -159,7 +159,7 @@ def test_a_file_is_no_directory(tmp_path, fd):
         storage.directory_make("x/" * 600)
 
 
-def test_a_mapping_is_the_file(fd):
+def test_mapping_and_file_are_coherent(fd):
     storage.file_allocate(fd, 0, 8192)
     mapped = MappedFile(fd, 1 << 20)  # may reach past the end of the file
     mapped.write(4090, b"across pages")
@@ -173,7 +173,7 @@ def test_a_mapping_is_the_file(fd):
         mapped.read(0, 1)
 
 
-def test_a_fork_does_not_have_the_mapping(fd):
+def test_fork_does_not_inherit_the_mapping(fd):
     storage.file_allocate(fd, 0, 4096)
     mapped = MappedFile(fd, 4096)
     assert in_fork(lambda: (faulthandler.disable(), mapped.read(0, 1))) in (
@@ -216,7 +216,7 @@ def test_every_fault_point_has_a_call_here():
 
 
 @pytest.mark.parametrize("point", CALLS)
-def test_a_fault_begins_after_so_many_calls_and_stays(point, fd, tmp_path):
+def test_fault_starts_after_n_calls_and_persists(point, fd, tmp_path):
     fault_set(point, 2, errno.EIO)
     assert outcomes(lambda: CALLS[point](fd, tmp_path), 5) == [0, 0] + [errno.EIO] * 3
     fault_clear()
@@ -224,13 +224,13 @@ def test_a_fault_begins_after_so_many_calls_and_stays(point, fd, tmp_path):
 
 
 @pytest.mark.parametrize("point", CALLS)
-def test_a_fault_may_come_once(point, fd, tmp_path):
+def test_one_shot_fault(point, fd, tmp_path):
     fault_set(point, 1, errno.EDQUOT, once=True)
     assert outcomes(lambda: CALLS[point](fd, tmp_path), 4) == [0, errno.EDQUOT, 0, 0]
 
 
 @pytest.mark.parametrize("point", CALLS)
-def test_a_fault_hits_no_other_point(point, fd, tmp_path):
+def test_fault_affects_only_its_point(point, fd, tmp_path):
     fault_set(point, 0, errno.EIO)
     for other in CALLS:
         expected = errno.EIO if other == point else 0
@@ -241,8 +241,8 @@ def test_a_short_write_leaves_half(fd):
     fault_set("write", 0, errno.ENOSPC, short=True, once=True)
     error = failure(storage.file_write, fd, 2, b"abcdef")
     assert error.strerror == (
-        "cannot write 6 bytes at offset 2: No space left on device; free some space: 1 MiB is enough to "
-        "open it and delete documents"
+        "cannot write 6 bytes at offset 2: No space left on device. Free disk space: 1 MiB is enough to "
+        "open the database and delete documents"
     )
     assert storage.file_read(fd, 0, 10) == b"\0\0abc"
     storage.file_write(fd, 2, b"abcdef")
@@ -255,25 +255,25 @@ def test_a_failed_write_writes_nothing(fd):
     assert storage.file_size(fd) == 0
 
 
-def test_faults_that_cannot_be_are_refused():
+def test_invalid_faults_are_rejected():
     for arguments, options in [
         (("nothing",), {}),
         (("sync", -1), {}),
         (("sync", 0, 0), {}),
         (("sync",), {"short": True}),
     ]:
-        with pytest.raises(ValueError, match="fault point|after is at least"):
+        with pytest.raises(ValueError, match="fault point|expected after >= 0"):
             fault_set(*arguments, **options)
 
 
 # ---- whole files ----
 
 
-def test_load_is_none_for_an_absent_file_and_refuses_a_large_one(tmp_path):
+def test_load_returns_none_if_absent_and_rejects_a_large_file(tmp_path):
     assert storage.file_load(tmp_path / "absent") is None
     (tmp_path / "file").write_bytes(b"12345")
     assert storage.file_load(tmp_path / "file", 5) == b"12345"
-    with pytest.raises(ValueError, match="more than the 4"):
+    with pytest.raises(ValueError, match="exceeds the limit of 4"):
         storage.file_load(tmp_path / "file", 4)
     (tmp_path / "file").write_bytes(b"")
     assert storage.file_load(tmp_path / "file") == b""
@@ -289,7 +289,7 @@ def test_replace_leaves_only_the_new_file(tmp_path):
 
 @pytest.mark.parametrize("short", [False, True])
 @pytest.mark.parametrize("point", ["open", "write", "sync", "rename", "sync_directory"])
-def test_replace_is_whole_or_not_at_all(tmp_path, point, short):
+def test_replace_is_atomic(tmp_path, point, short):
     path = tmp_path / "m"
     storage.file_replace(path, b"old content")
     fault_set(point, 0, errno.EIO, short=short and point == "write")
@@ -369,7 +369,7 @@ def finish(child):
     child.wait(DEADLINE)
 
 
-def test_one_taker_at_a_time(tmp_path):
+def test_lock_is_exclusive(tmp_path):
     fd = storage.lock_take(tmp_path)
     assert (tmp_path / "LOCK").read_text() == f"{os.getpid()} {socket.gethostname()}\n"
     locked(tmp_path, os.getpid())
@@ -380,7 +380,7 @@ def test_one_taker_at_a_time(tmp_path):
 
 
 def test_releasing_unlocks_while_the_file_is_shared(tmp_path):
-    """As with a child that was just started and has not let go of it."""
+    """A child process that has just started still has the descriptor in the same way."""
     fd = storage.lock_take(tmp_path)
     shared = os.dup(fd)
     storage.lock_release(fd)
@@ -398,7 +398,7 @@ def test_two_directories_have_two_locks(tmp_path):
     storage.lock_release(fds[1])
 
 
-def test_another_process_is_named_and_its_death_frees_the_lock(tmp_path):
+def test_lock_reports_its_holder_and_is_freed_when_it_dies(tmp_path):
     child = holder(tmp_path)
     locked(tmp_path, child.pid)
     child.kill()
@@ -410,7 +410,7 @@ def test_an_orphaned_fork_does_not_keep_the_lock(tmp_path):
     child = holder(tmp_path, "fork")
     locked(tmp_path, child.pid)
     os.kill(child.pid, signal.SIGKILL)
-    child.wait(DEADLINE)  # its fork lives on: it reads from the same pipe
+    child.wait(DEADLINE)  # its fork is still running: it reads from the same pipe
     storage.lock_release(storage.lock_take(tmp_path))
     finish(child)
 
@@ -429,7 +429,7 @@ def test_a_fork_can_take_a_lock_of_its_own(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["", "garbage", "-7", "99999999999999999999", "0"])
-def test_a_holder_that_left_no_pid_is_unknown(tmp_path, text):
+def test_lock_file_without_a_valid_pid_reports_no_holder(tmp_path, text):
     fd = storage.lock_take(tmp_path)
     (tmp_path / "LOCK").write_text(text)
     locked(tmp_path, None)
@@ -448,11 +448,11 @@ def test_the_pid_of_a_dead_process_is_not_reported(tmp_path):
 
 
 @pytest.mark.parametrize("point", ["open", "truncate", "write"])
-def test_a_lock_that_could_not_be_noted_is_not_held(tmp_path, point):
+def test_lock_is_released_if_its_file_cannot_be_written(tmp_path, point):
     fault_set(point, 0, errno.EIO, once=True)
     assert failure(storage.lock_take, tmp_path).errno == errno.EIO
     storage.lock_release(storage.lock_take(tmp_path))
 
 
-def test_no_directory_no_lock(tmp_path):
+def test_lock_requires_the_directory(tmp_path):
     assert failure(storage.lock_take, tmp_path / "absent").errno == errno.ENOENT

@@ -1,4 +1,4 @@
-"""Each filter operator, with the examples of MongoDB's documentation, and what each refuses."""
+"""Each filter operator, with the examples of MongoDB's documentation, and its invalid arguments."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ EXAMPLES = [
         "journal postcard",
     ),
     ({"size": {"h": 14, "w": 21, "uom": "cm"}}, "journal"),
-    ({"size": {"w": 21, "h": 14, "uom": "cm"}}, "journal"),  # whatever the order, other than there
+    ({"size": {"w": 21, "h": 14, "uom": "cm"}}, "journal"),  # any order, unlike MongoDB
     ({"size.uom": "in"}, "notebook paper"),
     ({"size.h": {"$lt": 15}, "size.uom": "in", "status": "D"}, "paper"),
     ({"tags": ["red", "blank"]}, "notebook"),
@@ -113,45 +113,54 @@ def test_examples_of_the_documentation(spec, items):
     assert " ".join(found) == items
 
 
-REFUSED = [
-    (5, "a filter must be a dict or another Mapping, not int"),
-    ({1: 2}, "a field's name must be a str, not int"),
-    ({"$foo": 1}, r"\$foo: no operator that may stand here"),
-    ({"age": {"$foo": 1}}, r"age: \$foo: no operator"),
-    ({"age": {"$gt": 1, "b": 2}}, r"age: operators and fields in one object \(\$gt, b\)"),
-    ({"a..b": 1}, r"a\.\.b: a path is"),
-    ({"": 1}, "'': a path is"),
+INVALID = [
+    (5, "filter must be a dict or another Mapping, got int"),
+    ({1: 2}, "field names must be strings, got int"),
+    ({"$foo": 1}, r"unknown top-level query operator '\$foo'"),
+    ({"age": {"$foo": 1}}, r"unknown query operator '\$foo' on field 'age'"),
+    (
+        {"age": {"$gt": 1, "b": 2}},
+        r"field 'age': cannot mix operators and field names in one dict \(\$gt, b\)",
+    ),
+    ({"a..b": 1}, r"field 'a\.\.b': a field path must be"),
+    ({"": 1}, "field '': a field path must be"),
     ({"\ud800": 1}, "lone surrogate"),
-    ({"age": {"$gte": 2**63}}, r"age: \$gte: an int must be"),
-    ({"age": range(3)}, "age: a value of type 'range'"),
-    ({"age": {"$in": 3}}, r"age: \$in: wants a list, not int"),
-    ({"age": {"$in": [1, range(3)]}}, r"age: \$in: \[1\]: a value of type"),
-    ({"age": {"$in": [{"$gt": 1}]}}, r"age: \$in: \$gt: no operator but \$regex"),
-    ({"name": {"$regex": "("}}, r"name: \$regex: bad pattern '\('"),
-    ({"name": {"$regex": "a", "$options": "q"}}, r"\$options: 'q' is no option"),
-    ({"name": {"$options": "i"}}, r"name: \$options: stands beside \$regex only"),
-    ({"name": {"$regex": 5}}, r"name: \$regex: wants a pattern"),
-    ({"a": {"$size": -1}}, r"a: \$size: .* 0 or more, not -1"),
-    ({"a": {"$size": 1.5}}, r"a: \$size: .* not 1.5"),
-    ({"a": {"$mod": [0, 1]}}, r"a: \$mod: the divisor must not be 0"),
-    ({"a": {"$mod": [4]}}, r"a: \$mod: wants a list of two numbers"),
-    ({"a": {"$mod": [float("nan"), 0]}}, r"a: \$mod: the divisor must be a number that fits"),
-    ({"a": {"$type": "text"}}, r"a: \$type: 'text' is no type; known: null"),
-    ({"a": {"$type": []}}, r"a: \$type: .* empty list"),
-    ({"a": {"$exists": "yes"}}, r"a: \$exists: wants True or False, not str"),
-    ({"a": {"$not": 5}}, r"a: \$not: wants an object of operators or a pattern, not 5"),
-    ({"a": {"$all": 1}}, r"a: \$all: wants a list"),
-    ({"a": {"$elemMatch": 1}}, r"a: \$elemMatch: wants an object"),
-    ({"$or": []}, r"\$or: wants a list of one or more filters"),
-    ({"$or": [{"a": 1}, {"b": {"$size": "x"}}]}, r"\$or: \[1\]: b: \$size: the size must be"),
+    ({"age": {"$gte": 2**63}}, r"\$gte on field 'age': integers must be"),
+    ({"age": range(3)}, "field 'age': unsupported type range"),
+    ({"age": {"$in": 3}}, r"\$in on field 'age' requires a list, got int"),
+    (
+        {"age": {"$in": [1, range(3)]}},
+        r"\$in on field 'age' has an invalid item at index 1: unsupported type",
+    ),
+    ({"age": {"$in": [{"$gt": 1}]}}, r"\$in on field 'age' accepts only values and \$regex .*\$gt"),
+    ({"name": {"$regex": "("}}, r"\$regex on field 'name': invalid pattern '\('"),
+    ({"name": {"$regex": "a", "$options": "q"}}, r"unknown flag 'q' in \$options"),
+    ({"name": {"$options": "i"}}, r"\$options on field 'name' requires \$regex"),
+    ({"name": {"$regex": 5}}, r"\$regex on field 'name': the pattern must be a string"),
+    ({"a": {"$size": -1}}, r"\$size on field 'a': .* non-negative integer, got -1"),
+    ({"a": {"$size": 1.5}}, r"\$size on field 'a': .* got 1.5"),
+    ({"a": {"$mod": [0, 1]}}, r"\$mod on field 'a': the divisor must not be 0"),
+    ({"a": {"$mod": [4]}}, r"\$mod on field 'a' requires a list of two numbers"),
+    ({"a": {"$mod": [float("nan"), 0]}}, r"\$mod on field 'a': the divisor must be between"),
+    ({"a": {"$type": "text"}}, r"\$type on field 'a': unknown type 'text' \(expected one of null"),
+    ({"a": {"$type": []}}, r"\$type on field 'a' .* empty list"),
+    ({"a": {"$exists": "yes"}}, r"\$exists on field 'a' requires a boolean, got str"),
+    ({"a": {"$not": 5}}, r"\$not on field 'a' requires a dict of operators or a pattern, got 5"),
+    ({"a": {"$all": 1}}, r"\$all on field 'a' requires a list"),
+    ({"a": {"$elemMatch": 1}}, r"\$elemMatch on field 'a' requires a dict"),
+    ({"$or": []}, r"\$or requires a non-empty list of filters"),
+    (
+        {"$or": [{"a": 1}, {"b": {"$size": "x"}}]},
+        r"\$or\[1\]: \$size on field 'b': the size must be",
+    ),
     ({"a": {"$in": list(range(3)), "$nin": ["x" * 2**23, "y" * 2**23]}}, "bytes of values"),
-    ({"$or": [{"a": n} for n in range(10001)]}, "may have 10000 conditions"),
+    ({"$or": [{"a": n} for n in range(10001)]}, "at most 10000 conditions"),
 ]
 
 
-@pytest.mark.parametrize(("spec", "says"), REFUSED, ids=lambda v: str(v)[:60])
-def test_what_cannot_be_understood_is_refused_with_its_place(spec, says):
-    with pytest.raises(QueryError, match=says):
+@pytest.mark.parametrize(("spec", "message"), INVALID, ids=lambda v: str(v)[:60])
+def test_invalid_filter_reports_its_location(spec, message):
+    with pytest.raises(QueryError, match=message):
         Filter(spec)
 
 
@@ -161,49 +170,49 @@ def test_depth_is_bounded(wrap):
     for _ in range(100):
         spec = wrap(spec)
     Filter(spec)
-    with pytest.raises(QueryError, match="nested more than 100 deep"):
+    with pytest.raises(QueryError, match="nested at most 100 levels deep"):
         Filter(wrap(spec))
 
 
 def test_a_catastrophic_pattern_is_bounded():
     slow = Filter({"name": {"$regex": r"^(?:(?:x|x|x)*)*\1?(?=.*y)(x|xx)+(x|xx)+(x|xx)+$"}})
     assert not slow.matches({"name": 5})
-    with pytest.raises(QueryError, match=r"name: \$regex: .* took longer than 1 s"):
+    with pytest.raises(QueryError, match=r"\$regex on field 'name': .* timed out after 1 s"):
         slow.matches({"name": "x" * 4000 + "z"})
 
 
-def test_values():
+def test_filter_on_a_bare_value():
     assert Filter.of_value({"$gt": 3}).matches_value(5)
     assert not Filter.of_value({"$gt": 3}).matches_value([5])
     assert Filter.of_value({"a": {"$gt": 3}, "b": 1}).matches_value({"a": 4, "b": 1.0})
     assert not Filter.of_value({"a": 1}).matches_value([{"a": 1}])
     assert Filter.of_value([1, 2]).matches_value([1, 2])
     assert Filter.of_value(re.compile("x")).matches_value("axb")
-    with pytest.raises(QueryError, match="value of type 'object'"):
+    with pytest.raises(QueryError, match="unsupported type object"):
         Filter.of_value(object())
 
 
-def test_a_filter_is_of_one_collection():
+def test_filter_belongs_to_one_collection():
     with velocity.open() as db:
         a, b = db.create_collection("a"), db.create_collection("b")
         with pytest.raises(ValueError, match="another collection"):
             b._count_filter(a._filter({"n": 1}))
 
 
-def test_scans_of_patterns_count_and_skip_what_python_decides():
+def test_regex_scans_apply_count_limit_and_offset():
     with velocity.open() as db:
         c = db.create_collection("c")
         c.put_many((f"d{n:05}", {"n": n, "text": f"number {n}"}) for n in range(9000))
         spec = {"text": {"$regex": r"[0-9]+7$"}, "n": {"$lt": 5000}}
-        wanted = {f"d{n:05}" for n in range(10, 5000) if n % 10 == 7}
-        assert c.count(spec) == len(wanted)
-        assert {d.id for d in c._scan_filter(spec)} == wanted
+        expected = {f"d{n:05}" for n in range(10, 5000) if n % 10 == 7}
+        assert c.count(spec) == len(expected)
+        assert {d.id for d in c._scan_filter(spec)} == expected
         assert len(c._scan_filter(spec, 20, 10)) == 20
-        assert len(c._scan_filter(spec, 20, len(wanted) - 5)) == 5
+        assert len(c._scan_filter(spec, 20, len(expected) - 5)) == 5
         assert c._scan_filter(spec, 0) == []
 
 
-def test_scans_beside_writers():
+def test_scans_with_concurrent_writes():
     """A document that matches throughout is found, one that never matches is not."""
     with velocity.open() as db:
         c = db.create_collection("c")
@@ -231,17 +240,19 @@ def test_scans_beside_writers():
 @pytest.mark.parametrize(
     "pattern", ["a{200000}", "(a{1000}){1000}", "((a|b){99,}){99999}", "[x]{9999999999}"]
 )
-def test_patterns_that_take_long_to_compile(pattern):
-    with pytest.raises(QueryError, match="written out"):
+def test_patterns_too_large_to_compile_are_rejected(pattern):
+    with pytest.raises(QueryError, match="is too large.*repetitions are expanded"):
         Filter({"f": {"$regex": pattern}})
 
 
-def test_patterns_with_numbers_of_times(pattern=r"^\d{4}-\d{2}\{(a{2,5}b){300}[{}]{3}$"):
+def test_patterns_with_repetition_counts(pattern=r"^\d{4}-\d{2}\{(a{2,5}b){300}[{}]{3}$"):
     text = "2024-11{" + "aaab" * 300 + "{}{"
     assert Filter({"f": {"$regex": pattern}}).matches({"f": text})
 
 
-def test_a_pattern_that_is_itself(monkeypatch):
-    monkeypatch.setattr(filter_arguments, "TEXT_SECONDS_MAX", 600)  # the stack is what ends it
-    with pytest.raises(QueryError, match="recurses without end"):
+def test_infinitely_recursive_pattern_is_rejected(monkeypatch):
+    monkeypatch.setattr(
+        filter_arguments, "TEXT_SECONDS_MAX", 600
+    )  # so the stack limit is hit first
+    with pytest.raises(QueryError, match="recurses infinitely"):
         Filter({"f": {"$regex": "(?R)"}}).matches({"f": "text"})

@@ -37,5 +37,5 @@ def test_short_unaligned_input():
             )
 
 
-def test_published_value_of_nothing():
+def test_published_hash_of_empty_input():
     assert hash64(b"") == 0x2D06800538D394C2

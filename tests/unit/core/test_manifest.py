@@ -1,4 +1,4 @@
-"""The manifest: its bytes, what is refused and where, and that it is replaced whole."""
+"""The manifest: byte layout, corruption errors and their offsets, and atomic replacement."""
 
 import copy
 import errno
@@ -76,7 +76,7 @@ def _no_faults_left():
 
 
 def seal(payload, *, magic=b"VELMANI1", version=2):
-    """A manifest of these bytes with the checksum that fits them."""
+    """Return a manifest with this payload and a valid checksum."""
     checksum = xxhash.xxh3_64_intdigest(payload, len(payload))
     header = magic + struct.pack("<IIQ", version, len(payload), checksum)
     return (header if version == 1 else header.ljust(HEADER, b"\0")) + payload
@@ -88,7 +88,7 @@ def slot(size, checksum):
 
 
 def append(data, *entries):
-    """The file with entries (collection, dropped) behind it."""
+    """Return the file with entries (collection, dropped) appended."""
     (checksum,) = struct.unpack_from("<Q", data, 16)
     for collection, dropped in entries:
         data += manifest_entry(collection, dropped, checksum, len(data))
@@ -147,7 +147,7 @@ def changed(**changes):
 
 
 def without_addresses(m):
-    """As format 1 tells it."""
+    """Return the manifest as format 1 stores it."""
     return m | {"next_address": 0, "segments": [s | {"first": 0} for s in m["segments"]]}
 
 
@@ -185,7 +185,7 @@ def test_appended_entries():
     assert manifest_decode(longer) == OPEN | {"collections": [renamed], "next_collection_id": 8}
 
 
-def test_a_torn_entry_is_no_damage_until_it_was_on_disk():
+def test_torn_entry_is_corruption_only_if_it_was_synced():
     data = manifest_encode(OPEN)
     checksum = struct.unpack_from("<Q", data, 16)[0]
     one = append(data, (MORE, False))
@@ -193,13 +193,18 @@ def test_a_torn_entry_is_no_damage_until_it_was_on_disk():
     first, both = manifest_decode(one), manifest_decode(two)
     for known, whole in [(0, data), (len(one) - len(data), one), (len(two) - len(data), two)]:
         for place in (32, 48):
-            told = two[:place] + slot(known, checksum) + two[place + 16 :]
-            assert manifest_decode(told) == both
+            with_slot = two[:place] + slot(known, checksum) + two[place + 16 :]
+            assert manifest_decode(with_slot) == both
             for at in range(len(data), len(two)):
-                cut = told[:at], told[:at] + bytes([told[at] ^ 1]) + told[at + 1 :]
+                cut = (
+                    with_slot[:at],
+                    with_slot[:at] + bytes([with_slot[at] ^ 1]) + with_slot[at + 1 :],
+                )
                 for damaged in cut:
                     if at < len(whole):
-                        with pytest.raises(CorruptionError, match="on disk is damaged"):
+                        with pytest.raises(
+                            CorruptionError, match="synced manifest entry is corrupt"
+                        ):
                             manifest_decode(damaged)
                     else:
                         assert manifest_decode(damaged) == (OPEN if at < len(one) else first)
@@ -208,21 +213,21 @@ def test_a_torn_entry_is_no_damage_until_it_was_on_disk():
 @pytest.mark.parametrize(
     ("entry", "why"),
     [
-        ((MORE | {"id": 2}, False), "was dropped was changed"),
-        ((MORE, True), "not there was dropped"),
+        ((MORE | {"id": 2}, False), "changes a dropped collection"),
+        ((MORE, True), "drops an unknown collection"),
         ((MORE | {"level": 4}, False), "consistency level"),
-        ((MORE | {"id": 2**32 - 1}, False), "collection's id"),
+        ((MORE | {"id": 2**32 - 1}, False), "collection id out of range"),
     ],
 )
-def test_an_entry_that_cannot_be_is_refused(entry, why):
+def test_invalid_entry_is_rejected(entry, why):
     data = manifest_encode(OPEN)
     with pytest.raises(CorruptionError, match=why) as caught:
         manifest_decode(append(data, entry))
     assert caught.value.offset == len(data)
 
 
-def test_every_bit_flip_is_refused():
-    """But for those of the slots, which say what is on disk."""
+def test_every_bit_flip_is_rejected():
+    """Except in the slots that record the synced size."""
     data = manifest_encode(MANIFEST)
     for bit in range(len(data) * 8):
         damaged = bytearray(data)
@@ -234,7 +239,7 @@ def test_every_bit_flip_is_refused():
             manifest_decode(bytes(damaged))
 
 
-def test_every_truncation_is_refused_also_with_a_right_checksum():
+def test_every_truncation_is_rejected_even_with_a_valid_checksum():
     data = manifest_encode(MANIFEST)
     for size in range(len(data)):
         with pytest.raises(CorruptionError):
@@ -248,20 +253,28 @@ def test_every_truncation_is_refused_also_with_a_right_checksum():
 @pytest.mark.parametrize(
     ("data", "offset", "why"),
     [
-        (b"", 0, "cut off"),
+        (b"", 0, "truncated"),
         (seal(python_payload(SMALL), magic=b"VELMANI2"), 0, "magic"),
         (seal(python_payload(SMALL), version=3), 8, "newer format version"),
         (seal(python_payload(SMALL), version=0), 8, "version is unknown"),
-        (seal(python_payload(SMALL, version=1), version=1) + b"\0", 12, "does not have its size"),
-        (seal(python_payload(SMALL))[:-1], 12, "does not have its size"),
+        (
+            seal(python_payload(SMALL, version=1), version=1) + b"\0",
+            12,
+            "does not match its header",
+        ),
+        (seal(python_payload(SMALL))[:-1], 12, "does not match its header"),
         (seal(python_payload(SMALL))[:-1] + b"\1", 12, "checksum"),
-        (seal(python_payload(SMALL)) + b"\0", HEADER + 88, "after the manifest's end"),
-        (seal(python_payload(SMALL) + b"\0"), HEADER + 88, "after the manifest's end"),
-        (seal(python_payload(SMALL)[:-8] + b"\xff" * 4 + bytes(4)), HEADER + 80, "count is larger"),
-        (seal(python_payload(SMALL)[:-4] + b"\xff" * 4), HEADER + 84, "count is larger"),
+        (seal(python_payload(SMALL)) + b"\0", HEADER + 88, "unexpected data after the manifest"),
+        (seal(python_payload(SMALL) + b"\0"), HEADER + 88, "unexpected data after the manifest"),
+        (
+            seal(python_payload(SMALL)[:-8] + b"\xff" * 4 + bytes(4)),
+            HEADER + 80,
+            "item count exceeds",
+        ),
+        (seal(python_payload(SMALL)[:-4] + b"\xff" * 4), HEADER + 84, "item count exceeds"),
     ],
 )
-def test_refusals_name_their_place(data, offset, why):
+def test_errors_report_their_offset(data, offset, why):
     with pytest.raises(CorruptionError, match=why) as caught:
         manifest_decode(data)
     assert caught.value.offset == offset
@@ -273,21 +286,21 @@ def test_refusals_name_their_place(data, offset, why):
         (changed(clean=2), "unknown flags"),
         (changed(clean=0), "not closed"),
         (changed(next_address=0), "next address"),
-        (changed(segment_first=1 << 53), "segment's address"),
+        (changed(segment_first=1 << 53), "segment address out of range"),
         (changed(collection_level=4), "consistency level"),
-        (changed(collection_id=4), "collection's id"),
-        (changed(collection_names=NAMES + b"x"), "bytes after the field names"),
-        (changed(collection_names=NAMES[:-1]), "field names are cut off"),
-        (changed(collection_names=NAMES[:7]), "field names are cut off"),
+        (changed(collection_id=4), "collection id out of range"),
+        (changed(collection_names=NAMES + b"x"), "unexpected data after the field names"),
+        (changed(collection_names=NAMES[:-1]), "field names are truncated"),
+        (changed(collection_names=NAMES[:7]), "field names are truncated"),
         (changed(collection_names=b"\2" + NAMES[1:]), "begin with number 1"),
         (changed(collection_metadata=bytes((1 << 20) + 1)), "metadata is too large"),
-        (changed(segment_id=9), "segment's id"),
-        (changed(segment_kind=0), "kind of segment"),
-        (changed(segment_kind=5), "kind of segment"),
+        (changed(segment_id=9), "segment id out of range"),
+        (changed(segment_kind=0), "unknown segment type"),
+        (changed(segment_kind=5), "unknown segment type"),
         (changed(segment_size=(1 << 30) + 1), "larger than 1 GiB"),
     ],
 )
-def test_what_may_not_be_is_neither_written_nor_read(manifest, why):
+def test_invalid_manifest_is_neither_written_nor_read(manifest, why):
     with pytest.raises(CorruptionError, match=why):
         manifest_decode(seal(python_payload(manifest)))
     with pytest.raises(ValueError, match="cannot be written"):
@@ -302,20 +315,20 @@ def test_load_store_and_absence(tmp_path):
     assert [p.name for p in tmp_path.iterdir()] == ["MANIFEST"]
 
 
-def test_damage_on_disk_names_file_and_offset(tmp_path):
+def test_corruption_reports_file_and_offset(tmp_path):
     manifest_store(tmp_path, MANIFEST)
     path = tmp_path / "MANIFEST"
     path.write_bytes(path.read_bytes()[:-1])
-    with pytest.raises(CorruptionError, match="does not have its size") as caught:
+    with pytest.raises(CorruptionError, match="does not match its header") as caught:
         manifest_load(tmp_path)
     assert (caught.value.path, caught.value.offset) == (str(path), 12)
     path.write_bytes(b"")
-    with pytest.raises(CorruptionError, match="cut off"):
+    with pytest.raises(CorruptionError, match="truncated"):
         manifest_load(tmp_path)
 
 
 @pytest.mark.parametrize("point", ["open", "write", "sync", "rename"])
-def test_a_store_that_fails_keeps_the_old_manifest(tmp_path, point):
+def test_failed_store_keeps_the_old_manifest(tmp_path, point):
     manifest_store(tmp_path, SMALL)
     fault_set(point, 0, errno.EIO)
     with pytest.raises(StorageError):
@@ -326,7 +339,7 @@ def test_a_store_that_fails_keeps_the_old_manifest(tmp_path, point):
 
 
 @pytest.mark.parametrize("point", ["open", "read"])
-def test_a_load_that_fails_says_so(tmp_path, point):
+def test_failed_load_raises_storage_error(tmp_path, point):
     manifest_store(tmp_path, SMALL)
     fault_set(point, 0, errno.EIO, once=True)
     with pytest.raises(StorageError) as caught:

@@ -1,4 +1,4 @@
-"""Numbers of field names: given once, capped, exported, imported, shared by threads."""
+"""The name dictionary: numbers are assigned once, capped, exported, imported and thread-safe."""
 
 import struct
 import threading
@@ -24,7 +24,7 @@ def test_numbers_follow_the_order_of_first_use(codec):
     assert codec.number("f") == 0
 
 
-def test_a_name_of_255_bytes_has_a_number_and_a_longer_one_stands_inline(codec):
+def test_names_over_255_bytes_are_stored_inline(codec):
     short, long, wide = "n" * 255, "n" * 256, "ü" * 128
     body = codec.encode({short: 1, long: 2, wide: 3})
     assert codec.names() == [short]
@@ -35,7 +35,7 @@ def test_a_name_of_255_bytes_has_a_number_and_a_longer_one_stands_inline(codec):
     assert codec.decode(body) == {short: 1, long: 2, wide: 3}
 
 
-def test_names_past_the_cap_stand_inline(codec):
+def test_names_past_the_cap_are_stored_inline(codec):
     fields = {f"name{i}": i for i in range(CAP + 3)}
     body = codec.encode(fields)
     assert len(codec.names()) == CAP
@@ -66,7 +66,7 @@ def test_export_and_import(codec):
     other = Codec()
     other.import_names(payload)
     assert other.names() == codec.names() == ["a", "bb", "ü", ""]
-    other.import_names(payload)  # again is no harm
+    other.import_names(payload)  # importing is idempotent
     other.import_names(payload + bytes(7))  # as padded in the log
     codec.encode({"c": 1})
     assert codec.export_names(5) == struct.pack("<II", 5, 1) + b"\x01c"
@@ -88,16 +88,16 @@ def test_export_and_import(codec):
         struct.pack("<II", 1, 1) + b"\x01z",  # number 1 is "a"
         struct.pack("<II", 1, 1) + b"\x02aa",
         struct.pack("<II", 0, 1) + b"\x01b",
-        struct.pack("<II", 3, 1) + b"\x01b",  # leaves out number 2
+        struct.pack("<II", 3, 1) + b"\x01b",  # skips number 2
         struct.pack("<II", 2, 1) + b"\x01a",  # "a" has one already
         struct.pack("<II", 2, 1) + b"\x01\xff",  # not UTF-8
         struct.pack("<II", 2, 0xFFFFFFFF) + b"\x01b",
         struct.pack("<II", 0xFFFFFFFF, 1) + b"\x01b",
     ],
 )
-def test_names_that_do_not_fit_are_refused(codec, payload):
+def test_inconsistent_names_are_rejected(codec, payload):
     codec.encode({"a": 1})
-    with pytest.raises(ValueError, match="do not fit"):
+    with pytest.raises(ValueError, match="inconsistent field names"):
         codec.import_names(payload)
     assert codec.names()[:1] == ["a"]
 
@@ -109,7 +109,7 @@ def test_the_cap_holds_for_imported_names(codec):
     last = b"\x06n65534"
     codec.import_names(struct.pack("<II", CAP, 1) + last)
     for payload in (struct.pack("<II", CAP + 1, 1), struct.pack("<II", CAP, 2) + last):
-        with pytest.raises(ValueError, match="do not fit"):
+        with pytest.raises(ValueError, match="inconsistent field names"):
             codec.import_names(payload + b"\x01x")
     assert len(codec.names()) == CAP
 
@@ -123,7 +123,7 @@ def test_threads_share_numbers():
         try:
             start.wait(DEADLINE)
             for i in range(300):
-                # Fresh str objects; half of the names are everyone's, the rest each thread's own.
+                # Fresh str objects; some names are shared, and the rest belong to one thread.
                 fields = {f"shared{(i + n) % 700}": n for n in range(5)} | {f"own{mine}-{i}": i}
                 bodies[mine].append((codec.encode(fields), fields))
                 assert codec.decode(bodies[mine][-1][0]) == fields

@@ -1,4 +1,4 @@
-"""Dotted paths: where they lead, by position and through the elements of lists, as MongoDB has it."""
+"""Dotted paths resolve by position and through the elements of lists, as in MongoDB."""
 
 import pytest
 from hypothesis import given
@@ -48,19 +48,19 @@ def model(value, parts, has=True):
         ({"n" * 300: {"b": 1}}, "n" * 300 + ".b", [(1,)]),
     ],
 )
-def test_where_paths_lead(fields, path, found):
+def test_path_resolution(fields, path, found):
     codec = Codec()
     assert codec.path_values(codec.encode(fields), path) == found
 
 
 @pytest.mark.parametrize("path", ["", ".", "a.", ".a", "a..b", "a." * 130 + "a", "a" * 70_000])
-def test_paths_that_cannot_be(path):
+def test_invalid_paths_are_rejected(path):
     codec = Codec()
     with pytest.raises(ValueError):
         codec.path_values(codec.encode({}), path)
 
 
-def test_names_that_come_later_are_found():
+def test_names_added_later_are_found():
     codec = Codec()
     codec.encode({"a": 1})
     assert codec.path_values(codec.encode({"a": {"later": 5}}), "a.later") == [(5,)]

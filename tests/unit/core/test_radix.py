@@ -1,4 +1,4 @@
-"""Sorting byte strings: as Python's sorted does."""
+"""The radix sort orders byte strings as Python's sorted does."""
 
 import random
 
@@ -14,7 +14,7 @@ RANDOM = random.Random(5)
     "make",
     [
         lambda n: RANDOM.randbytes(RANDOM.randrange(12)),
-        lambda n: bytes(RANDOM.randrange(40)),  # only their length tells them apart
+        lambda n: bytes(RANDOM.randrange(40)),  # these differ only in length
         lambda n: b"the same beginning of them all" + bytes([n % 3]) * (n % 20),
         lambda n: b"equal",
         lambda n: RANDOM.choice([b"", b"\0", b"a", b"a\0", b"a" * 8, b"a" * 8 + b"\0", b"a" * 9]),
@@ -22,7 +22,7 @@ RANDOM = random.Random(5)
     ],
     ids=["random", "zeros", "prefix", "equal", "ends", "numbers"],
 )
-def test_strings_come_in_the_order_of_their_bytes(make, count):
+def test_strings_are_sorted_bytewise(make, count):
     strings = [make(n) for n in range(count)]
     RANDOM.shuffle(strings)
     assert sorted_strings(strings) == sorted(strings)

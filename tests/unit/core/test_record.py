@@ -1,4 +1,4 @@
-"""Records: the byte layout, what is refused, and that nothing has two encodings."""
+"""Records: the byte layout, invalid records, and one canonical encoding for each record."""
 
 import struct
 
@@ -11,7 +11,7 @@ CREATED, EXPIRY, WIDE, TOMBSTONE = 1, 2, 4, 8
 
 
 def raw(id=b"a", body=b"\0", *, size=None, id_size=None, flags=0, version=1, stamp=5, extra=b""):
-    """A record by hand, right or wrong."""
+    """Build a record, valid or not, without the core."""
     rest = extra + id + body
     return (
         struct.pack(
@@ -63,12 +63,12 @@ def test_round_trip(created, expiry, version, tombstone):
     }
 
 
-def test_padding_behind_a_record_is_not_part_of_it():
+def test_padding_after_a_record_is_ignored():
     assert record_decode(raw() + b"\0" * 6) == record_decode(raw())
 
 
 @pytest.mark.parametrize("cut", range(len(raw(b"abc", b"body"))))
-def test_every_truncation_is_refused(cut):
+def test_every_truncation_is_rejected(cut):
     with pytest.raises(CorruptionError):
         record_decode(raw(b"abc", b"body")[:cut])
 
@@ -77,24 +77,24 @@ def test_every_truncation_is_refused(cut):
     ("data", "why"),
     [
         (raw(size=15), "too small"),
-        (raw(size=2**32 - 1), "runs past"),
-        (raw(b"", b"\0"), "id's size"),
-        (raw(b"x" * 1025), "id's size"),
+        (raw(size=2**32 - 1), "the record is truncated"),
+        (raw(b"", b"\0"), "id is not 1 to 1024 bytes"),
+        (raw(b"x" * 1025), "id is not 1 to 1024 bytes"),
         (raw(id_size=3), "too small"),
         (raw(flags=16), "unknown record flag"),
         (raw(flags=128), "unknown record flag"),
         (raw(flags=CREATED), "too small"),
-        (raw(flags=TOMBSTONE), "tombstone with a body"),
-        (raw(flags=CREATED, extra=struct.pack("<q", 5)), "equals the modified"),
+        (raw(flags=TOMBSTONE), "tombstone has a body"),
+        (raw(flags=CREATED, extra=struct.pack("<q", 5)), "equal to its modification time"),
         (raw(flags=EXPIRY, extra=bytes(8)), "expiry is 0"),
         (raw(version=0), "version is 0"),
         (raw(flags=WIDE, extra=struct.pack("<Q", 256)), "two versions"),
         (raw(flags=WIDE, version=0, extra=struct.pack("<Q", 255)), "below 256"),
-        (raw(b"", size=16), "id's size"),
+        (raw(b"", size=16), "id is not 1 to 1024 bytes"),
         (raw(b"a", bytes((16 << 20) + 1)), "larger than 16 MiB"),
     ],
 )
-def test_what_is_refused(data, why):
+def test_invalid_record_is_rejected(data, why):
     with pytest.raises(CorruptionError, match=why) as caught:
         record_decode(data)
     assert caught.value.offset == 0
@@ -124,7 +124,7 @@ def test_the_largest_id_and_body():
         b"1234567\xe2\x82\xac8\xf0\x9f\x92",
     ],
 )
-def test_an_id_that_is_not_utf8_is_refused(id):
+def test_invalid_utf8_id_is_rejected(id):
     with pytest.raises(CorruptionError, match="UTF-8"):
         record_decode(raw(id))
 
@@ -132,5 +132,5 @@ def test_an_id_that_is_not_utf8_is_refused(id):
 @pytest.mark.parametrize(
     "id", ["a", "ø", "€", "💾", "\U0010ffff", "\ud7ff\ue000", "12345678€", "\0"]
 )
-def test_an_id_that_is_utf8_is_taken(id):
+def test_valid_utf8_id_is_accepted(id):
     assert record_decode(raw(id.encode()))["id"] == id.encode()

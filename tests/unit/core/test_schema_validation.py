@@ -22,12 +22,12 @@ UTC = timezone.utc
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
 
-class Misfit(Exception):
-    """The field, and what the Python checker says of it."""
+class Invalid(Exception):
+    """The Python checker rejected a field."""
 
 
 def store(kind, value):
-    """The value as a field of this kind stores it. Raises Misfit."""
+    """The value as a field of this kind stores it. Raises Invalid."""
     plain = {STRING: str, BOOL: bool, BYTES: bytes, ARRAY: (list, tuple), OBJECT: dict}
     if kind in plain and isinstance(value, plain[kind]):
         return value
@@ -47,32 +47,32 @@ def store(kind, value):
             return time
         except (ValueError, OverflowError):
             pass
-    raise Misfit(type(value).__name__)
+    raise Invalid(type(value).__name__)
 
 
 TIME_TEXT = r"\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)"
 
 
 def python_time(text):
-    """As every supported version of Python reads it: six digits, no Z."""
+    """Convert to a form that every supported Python parses: six fraction digits, no Z."""
     text = re.sub(r"\.(\d+)", lambda m: "." + m[1][:6].ljust(6, "0"), text)
     return text.replace("t", "T").replace("Z", "+00:00").replace("z", "+00:00")
 
 
 def check(fields, schema, mode):
-    """What is stored of a document. Raises Misfit."""
+    """Return the document as it is stored. Raises Invalid."""
     strict, rules = schema
     known = {name: (kind, required, default) for name, kind, required, *default in rules}
     out = {}
     for name, value in fields.items():
         if name not in known:
             if strict:
-                raise Misfit(name)
+                raise Invalid(name)
             out[name] = value
             continue
         kind, required, _ = known[name]
         if value is None and required:
-            raise Misfit(name)
+            raise Invalid(name)
         out[name] = None if value is None else store(kind, value)
     if mode == PART:
         return out
@@ -82,7 +82,7 @@ def check(fields, schema, mode):
         if default and mode == FILL:
             out[name] = default[0]
         elif required:
-            raise Misfit(name)
+            raise Invalid(name)
     return out
 
 
@@ -115,29 +115,29 @@ def schemas(draw):
 @given(
     schemas(), st.lists(st.dictionaries(names, st.one_of(fitting, values), max_size=6), max_size=8)
 )
-def test_as_a_checker_in_python(schema, documents):
+def test_agrees_with_the_python_checker(schema, documents):
     codec = Codec()
     checker = SchemaCheck(codec, schema)
     for fields in documents:
         body = codec.encode(fields)
         for mode in (WHOLE, FILL, PART):
             try:
-                wanted = check(fields, schema, mode)
-            except Misfit:
+                expected = check(fields, schema, mode)
+            except Invalid:
                 with pytest.raises(SchemaError, match="^field '"):
                     checker.fit(body, mode)
                 continue
             stored = checker.fit(body, mode)
             codec.validate(stored)
-            assert same(codec.decode(stored), wanted)
+            assert same(codec.decode(stored), expected)
             assert [type(v) for v in codec.decode(stored).values()] == [
-                list if type(v) is tuple else type(v) for v in wanted.values()
+                list if type(v) is tuple else type(v) for v in expected.values()
             ]
             assert checker.fit(stored, mode) == stored
 
 
 @given(st.datetimes(datetime(1, 1, 3), datetime(9999, 12, 29)), st.integers(-1439, 1439), st.data())
-def test_times_as_text(naive, minutes, data):
+def test_rfc3339_strings_convert_to_datetimes(naive, minutes, data):
     zone = timezone(timedelta(minutes=minutes))
     time = naive.replace(tzinfo=zone)
     text = naive.isoformat(data.draw(st.sampled_from("Tt ")))
@@ -192,8 +192,10 @@ def fit_one(kind, value):
         "2026-01-31T12:00:00." + "1" * 60 + "Z",
     ],
 )
-def test_texts_that_are_no_times(text):
-    with pytest.raises(SchemaError, match="'f' wants TIME, not str that is no RFC 3339 time"):
+def test_invalid_datetime_strings_are_rejected(text):
+    with pytest.raises(
+        SchemaError, match="'f' must be TIME, got a string that is not an RFC 3339 datetime"
+    ):
         fit_one(TIME, text)
 
 
@@ -210,7 +212,7 @@ def test_texts_that_are_no_times(text):
         ),
     ],
 )
-def test_texts_that_are_times(text, time):
+def test_valid_datetime_strings_are_accepted(text, time):
     assert fit_one(TIME, text) == time
 
 
@@ -233,22 +235,22 @@ def test_texts_that_are_times(text, time):
         (BOOL, False, False),
     ],
 )
-def test_what_fits_is_stored_as_its_type(kind, value, stored):
+def test_valid_value_is_converted_to_the_field_type(kind, value, stored):
     found = fit_one(kind, value)
     assert (found, type(found)) == (stored, type(stored))
 
 
-REFUSED = [
+INVALID = [
     (INT, True, "bool"),
-    (INT, 1.5, "float that is no 64-bit int"),
-    (INT, 2.0**63, "float that is"),
-    (INT, math.nan, "float that is"),
-    (INT, math.inf, "float that is"),
+    (INT, 1.5, "a float that is not a 64-bit integer"),
+    (INT, 2.0**63, "a float that is not"),
+    (INT, math.nan, "a float that is not"),
+    (INT, math.inf, "a float that is not"),
     (INT, "1", "str"),
     (FLOAT, True, "bool"),
     (FLOAT, "1", "str"),
-    (FLOAT, 2**53 + 1, "int that no float"),
-    (FLOAT, 2**63 - 1, "int that no float"),
+    (FLOAT, 2**53 + 1, "an integer that a float cannot hold"),
+    (FLOAT, 2**63 - 1, "an integer that a float cannot hold"),
     (BOOL, 1, "int"),
     (BOOL, 1.0, "float"),
     (STRING, b"x", "bytes"),
@@ -263,40 +265,40 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize(("kind", "value", "given"), REFUSED)
-def test_what_does_not_fit_is_named(kind, value, given):
+@pytest.mark.parametrize(("kind", "value", "given"), INVALID)
+def test_type_error_reports_expected_and_actual_type(kind, value, given):
     required = " is required and" if value is None else ""
-    with pytest.raises(SchemaError, match=f"^field 'f'{required} wants {NAMES[kind]}, not {given}"):
+    with pytest.raises(
+        SchemaError, match=f"^field 'f'{required} must be {NAMES[kind]}, got {given}"
+    ):
         fit_one(kind, value)
 
 
-def test_a_large_schema_and_names_without_numbers():
+def test_large_schema_with_inline_names():
     codec = Codec()
     rules = [(f"f{n}" if n % 3 else f"{n}" * 100, INT, True, n) for n in range(1000)]
     checker = SchemaCheck(codec, (True, rules))
-    wanted = {name: n for name, _, _, n in rules}
-    assert codec.decode(checker.fit(codec.encode({}))) == wanted
+    expected = {name: n for name, _, _, n in rules}
+    assert codec.decode(checker.fit(codec.encode({}))) == expected
     assert codec.decode(checker.fit(codec.encode({rules[999][0]: 1.0, rules[500][0]: 2}))) == {
-        **wanted,
+        **expected,
         rules[999][0]: 1,
         rules[500][0]: 2,
     }
-    with pytest.raises(SchemaError, match="'" + "9" * 200 + "' wants INT, not str"):
+    with pytest.raises(SchemaError, match="'" + "9" * 200 + "' must be INT, got str"):
         checker.fit(codec.encode({"999" * 100: "x"}))
-    with pytest.raises(
-        SchemaError, match="'other' is not in the schema, which is strict; its value is of type str"
-    ):
+    with pytest.raises(SchemaError, match=r"'other' \(str\) is not declared in the strict schema"):
         checker.fit(codec.encode({"other": "x"}))
 
 
 def test_defaults_that_make_a_document_too_large():
     codec = Codec()
     checker = SchemaCheck(codec, (False, [("f", STRING, False, "x" * 100)]))
-    with pytest.raises(SchemaError, match="with its defaults this takes more"):
+    with pytest.raises(SchemaError, match="too large with the schema's defaults"):
         checker.fit(codec.encode({"b": b"x" * ((16 << 20) - 50)}))
 
 
-def test_malformed_bodies_are_refused():
+def test_malformed_bodies_are_rejected():
     codec = Codec()
     checker = SchemaCheck(codec, (False, [("f", STRING, False), ("g", INT, False)]))
     body = codec.encode({"f": "x" * 300, "g": 1})

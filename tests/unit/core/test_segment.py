@@ -1,4 +1,4 @@
-"""Segments: the byte layout against a second writer, and what a reader makes of damage."""
+"""Segments: the byte layout, compared with an independent writer, and detection of corruption."""
 
 import struct
 
@@ -49,7 +49,7 @@ def xxh(data, seed=0):
 
 
 def python_op(kind, collection, payload, *, reserved=0, pad=b"\0", size=None, salt=SALT):
-    """An operation by hand, right or wrong, with the checksum that fits it."""
+    """Build an operation, valid or not, with a correct checksum."""
     payload += pad * (-len(payload) % 8)
     head = struct.pack("<I", 16 + len(payload) if size is None else size)
     rest = struct.pack("<II", collection, kind | reserved << 8) + payload
@@ -57,7 +57,7 @@ def python_op(kind, collection, payload, *, reserved=0, pad=b"\0", size=None, sa
 
 
 def python_frame(seq, lag, ops, *, count=None, more=0, salt=SALT):
-    """A frame of operations that are bytes already."""
+    """Build a frame from encoded operations."""
     head = struct.pack("<QII", seq, len(ops) if count is None else count, lag)
     h = xxh(head, salt)
     for op in ops:
@@ -95,7 +95,7 @@ def without(data, start, size=8):
     return data[:start] + bytes(size) + data[start + size :]
 
 
-def test_the_bytes_are_those_of_the_format():
+def test_bytes_match_the_format():
     by_hand = python_segment(
         *(python_frame(seq, lag, [python_op(*op) for op in ops]) for seq, lag, ops in FRAMES)
     )
@@ -125,7 +125,7 @@ def test_segment_name_has_ten_hex_digits():
     assert storage.segment_name("d", 1 << 39, "run") == "d/8000000000.run"
 
 
-def test_the_highest_valid_watermark_counts():
+def test_highest_valid_watermark_is_used():
     writer = storage.SegmentWriter(HEADER, 0)
     writer.watermark(0, 9)
     assert read_header(writer.image())["durable_seq"] == 9
@@ -137,7 +137,7 @@ def test_the_highest_valid_watermark_counts():
     assert read_header(torn)["durable_seq"] == 8  # neither slot above the header's own
 
 
-def test_a_watermark_of_another_segment_does_not_count():
+def test_watermark_of_another_segment_is_ignored():
     other = storage.SegmentWriter(HEADER | {"salt": 1}, 0)
     other.watermark(0, 99)
     assert read_header(image()[:64] + other.image()[64:128])["durable_seq"] == 8
@@ -146,18 +146,18 @@ def test_a_watermark_of_another_segment_does_not_count():
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"", "cut off"),
+        (b"", "truncated"),
         (bytes(128), "magic"),
         (python_header(HEADER, magic=b"VELSEG02"), "magic"),
-        (python_header(HEADER, version=0), "another format version"),
-        (python_header(HEADER, version=3), "another format version"),
-        (python_header(HEADER | {"kind": 5}), "unknown kind"),
-        (python_header(HEADER, version=1), "must be zero"),
-        (python_header(HEADER, tail=bytes(32) + b"\1"), "must be zero"),
-        (python_header(HEADER, tail=bytes(63) + b"\1"), "must be zero"),
+        (python_header(HEADER, version=0), "unsupported segment format version"),
+        (python_header(HEADER, version=3), "unsupported segment format version"),
+        (python_header(HEADER | {"kind": 5}), "unknown segment type"),
+        (python_header(HEADER, version=1), "reserved bytes .* are not zero"),
+        (python_header(HEADER, tail=bytes(32) + b"\1"), "reserved bytes .* are not zero"),
+        (python_header(HEADER, tail=bytes(63) + b"\1"), "reserved bytes .* are not zero"),
     ],
 )
-def test_a_wrong_header_is_refused(data, why):
+def test_invalid_header_is_rejected(data, why):
     with pytest.raises(CorruptionError, match=why) as caught:
         read_segment(data)
     assert caught.value.offset == 0
@@ -168,7 +168,7 @@ def test_format_1_has_no_address():
     assert read_header(python_header(header, version=1)) == header
 
 
-def test_both_kinds_of_segment_are_known():
+def test_both_segment_types_are_accepted():
     for kind in (SEGMENT_LOG, SEGMENT_COMPACTED):
         assert read_header(build_segment(HEADER | {"kind": kind}, []))["kind"] == kind
 
@@ -179,29 +179,38 @@ OP = python_op(OP_PUT, 1, PUT)
 @pytest.mark.parametrize(
     ("op", "why"),
     [
-        (python_op(0, 1, PUT), "unknown kind"),
-        (python_op(5, 1, PUT), "unknown kind"),
-        (python_op(4, 0, struct.pack("<QQ", 9, 1)), "more than that"),
-        (python_op(4, 0, bytes(24)), "more than that"),
+        (python_op(0, 1, PUT), "unknown operation type"),
+        (python_op(5, 1, PUT), "unknown operation type"),
+        (python_op(4, 0, struct.pack("<QQ", 9, 1)), "address gap operation has unexpected data"),
+        (python_op(4, 0, bytes(24)), "address gap operation has unexpected data"),
         (python_op(OP_DEFINE, 1, DEFINE, pad=b"\1"), "padding"),
-        (python_op(OP_PUT, 1, WIDE_PUT + bytes(8)), "larger than what it holds"),
-        (python_op(OP_PUT, 1, TOMBSTONE), "put of a tombstone"),
+        (python_op(OP_PUT, 1, WIDE_PUT + bytes(8)), "larger than its contents"),
+        (python_op(OP_PUT, 1, TOMBSTONE), "put operation contains a tombstone"),
         (python_op(OP_DELETE, 1, PUT), "no tombstone"),
-        (python_op(OP_PUT, 1, b"\xff" * 24), "record runs past"),
-        (python_op(OP_PUT, 1, PUT, size=48 + 8), "runs past the end"),
-        (python_op(OP_PUT, 1, PUT, size=0), "size is impossible"),
-        (python_op(OP_PUT, 1, PUT, size=36), "size is impossible"),
-        (python_op(OP_PUT, 1, PUT, size=2**31), "size is impossible"),
-        (python_op(OP_PUT, 1, PUT, salt=1), "checksum does not match"),
-        (python_op(OP_PUT, 1, b""), "size is impossible"),
-        (python_op(OP_DEFINE, 1, struct.pack("<II", 0, 1) + b"\1x"), "not in 1..65535"),
-        (python_op(OP_DEFINE, 1, struct.pack("<II", 65535, 2) + b"\1x\1y"), "not in 1..65535"),
-        (python_op(OP_DEFINE, 1, struct.pack("<II", 1, 2**32 - 1) + b"\1x"), "not in 1..65535"),
-        (python_op(OP_DEFINE, 1, struct.pack("<II", 1, 2) + b"\1x\7y"), "names are cut off"),
-        (python_op(OP_DEFINE, 1, struct.pack("<II", 1, 9) + b"\1x\1y"), "names are cut off"),
+        (python_op(OP_PUT, 1, b"\xff" * 24), "record is truncated"),
+        (python_op(OP_PUT, 1, PUT, size=48 + 8), "extends past the end"),
+        (python_op(OP_PUT, 1, PUT, size=0), "invalid operation size"),
+        (python_op(OP_PUT, 1, PUT, size=36), "invalid operation size"),
+        (python_op(OP_PUT, 1, PUT, size=2**31), "invalid operation size"),
+        (python_op(OP_PUT, 1, PUT, salt=1), "operation checksum mismatch"),
+        (python_op(OP_PUT, 1, b""), "invalid operation size"),
+        (
+            python_op(OP_DEFINE, 1, struct.pack("<II", 0, 1) + b"\1x"),
+            "outside the range 1 to 65535",
+        ),
+        (
+            python_op(OP_DEFINE, 1, struct.pack("<II", 65535, 2) + b"\1x\1y"),
+            "outside the range 1 to 65535",
+        ),
+        (
+            python_op(OP_DEFINE, 1, struct.pack("<II", 1, 2**32 - 1) + b"\1x"),
+            "outside the range 1 to 65535",
+        ),
+        (python_op(OP_DEFINE, 1, struct.pack("<II", 1, 2) + b"\1x\7y"), "names are truncated"),
+        (python_op(OP_DEFINE, 1, struct.pack("<II", 1, 9) + b"\1x\1y"), "names are truncated"),
     ],
 )
-def test_an_operation_with_a_right_checksum_and_wrong_content_is_refused(op, why):
+def test_invalid_operation_with_a_valid_checksum_is_rejected(op, why):
     with pytest.raises(CorruptionError, match=why) as caught:
         read_segment(python_segment(python_frame(10, 0, [OP, op])))
     assert caught.value.offset == 128 + 24 + len(OP)
@@ -210,18 +219,18 @@ def test_an_operation_with_a_right_checksum_and_wrong_content_is_refused(op, why
 @pytest.mark.parametrize(
     ("frame", "why"),
     [
-        (python_frame(10, 0, [OP], count=2), "header is cut off"),
+        (python_frame(10, 0, [OP], count=2), "header is truncated"),
         (python_frame(10, 0, [OP, OP], count=1), "longer than its operations"),
         (python_frame(10, 0, [OP], more=8) + bytes(8), "longer than its operations"),
-        (python_frame(10, 0, [OP], more=8), "runs past the end"),
-        (python_frame(10, 0, [OP], more=4) + bytes(8), "length is impossible"),
-        (python_frame(10, 0, [], more=-8), "length is impossible"),
-        (python_frame(10, 0, [OP], salt=1), "frame's checksum"),
-        (python_frame(10, 11, [OP]), "lag is larger"),
-        (b"\1", "header is cut off"),
+        (python_frame(10, 0, [OP], more=8), "frame is truncated"),
+        (python_frame(10, 0, [OP], more=4) + bytes(8), "invalid frame length"),
+        (python_frame(10, 0, [], more=-8), "invalid frame length"),
+        (python_frame(10, 0, [OP], salt=1), "frame checksum mismatch"),
+        (python_frame(10, 11, [OP]), "lag exceeds"),
+        (b"\1", "header is truncated"),
     ],
 )
-def test_a_wrong_frame_is_refused(frame, why):
+def test_invalid_frame_is_rejected(frame, why):
     good = python_frame(9, 0, [OP])
     _, frames, end, error = walk_segment(python_segment(good, frame))
     assert ([f["seq"] for f in frames], end) == ([9], 128 + len(good))
@@ -229,7 +238,7 @@ def test_a_wrong_frame_is_refused(frame, why):
         raise error
 
 
-def test_a_saturated_lag_says_nothing_about_durability():
+def test_saturated_lag_implies_no_durability():
     (frame,) = read_segment(build_segment(HEADER, [(2**33, LAG_MAX, [])]))[1]
     assert frame["durable_seq"] == 0
 
@@ -250,7 +259,7 @@ def test_every_bit_flip_is_detected_or_harmless():
             assert (header, frames, error) == (HEADER, original, None)
             continue
         assert header == HEADER
-        if at >= end + 4:  # behind the zero length: never read
+        if at >= end + 4:  # after the zero length: never read
             assert (frames, stopped, error) == (original, end, None)
             continue
         hit = max([start for start in starts if start <= at] if at < end else [end])
@@ -276,7 +285,7 @@ def test_every_truncation_is_detected_or_ends_between_frames():
         assert (error is None) == (size in ends)
 
 
-def test_a_write_torn_at_any_eight_bytes_leaves_whole_frames_and_no_sign_of_damage():
+def test_torn_write_leaves_complete_frames_and_is_not_corruption():
     data = image()
     original = read_segment(data)[1]
     for cut in range(128, len(data), 8):
@@ -287,11 +296,11 @@ def test_a_write_torn_at_any_eight_bytes_leaves_whole_frames_and_no_sign_of_dama
 
 
 def synced(count=5):
-    """Frames of which each says that all before it are on disk."""
+    """Build a segment in which each frame marks all earlier frames as durable."""
     return build_segment(HEADER, [(10 + i, 1, [(OP_PUT, 1, PUT)]) for i in range(count)], size=2048)
 
 
-def test_any_eight_bytes_lost_below_a_synced_frame_are_found_as_damage():
+def test_lost_bytes_before_a_synced_frame_are_corruption():
     data = synced()
     starts = positions(data)
     for start in range(128, starts[-1], 8):
@@ -304,14 +313,14 @@ def test_any_eight_bytes_lost_below_a_synced_frame_are_found_as_damage():
         assert frame_search(damaged, stopped, SALT, seq)
 
 
-def test_search_wants_the_durable_sequence():
-    data = synced(2)  # the second frame says that 10 is durable
+def test_search_requires_the_durable_sequence():
+    data = synced(2)  # the second frame marks 10 as durable
     assert frame_search(data, 128, SALT, 10)
     assert not frame_search(data, 128, SALT, 11)
     assert not frame_search(data, positions(data)[1], SALT, 0)
 
 
-def test_search_takes_only_whole_frames_of_this_segment():
+def test_search_accepts_only_intact_frames_of_this_segment():
     data = synced(2)
     assert not frame_search(data, 128, SALT ^ 1, 10)
     last = positions(data)[1]
@@ -321,7 +330,7 @@ def test_search_takes_only_whole_frames_of_this_segment():
     assert not frame_search(python_segment(python_frame(9, 10, [OP])), 0, SALT, 0)
 
 
-def test_search_stays_inside_whatever_it_is_given():
+def test_search_stays_in_bounds():
     for size in range(0, 64):
         assert not frame_search(b"\x18" + b"\0" * size, 0, SALT, 0)
         assert not frame_search(b"\xff" * size, 0, SALT, 0)
@@ -336,7 +345,7 @@ def test_search_finds_a_frame_at_any_distance():
         assert frame_search(noise + frame, 0, SALT, 20)
 
 
-def test_the_writer_refuses_what_does_not_fit():
+def test_writer_rejects_a_frame_that_does_not_fit():
     writer = storage.SegmentWriter(HEADER, 128 + 24 + len(OP))
     writer.append(1, 0, [(OP_PUT, 1, PUT)])
     with pytest.raises(ValueError, match="full"):

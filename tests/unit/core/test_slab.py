@@ -1,4 +1,4 @@
-"""Slab: classes, reuse, regions given back, large blocks, alignment, accounting, the budget."""
+"""Slab allocator: size classes, reuse, freeing regions, large blocks, alignment and the budget."""
 
 import random
 
@@ -9,7 +9,7 @@ from velocity._core.testing.memory import LimitError, Slab, class_size
 REGION = 2 << 20
 BLOCK_MAX = 512 << 10
 PAGE = 4096
-TAIL = 24  # bytes of a large block's pages that say who holds it
+TAIL = 24  # bytes of a large block's pages that record its holder
 
 
 @pytest.fixture
@@ -44,12 +44,12 @@ def test_an_empty_slab_takes_a_few_kibibytes(slab):
     assert slab.used == 0
 
 
-def test_reference_zero_is_never_given_out(slab):
+def test_reference_zero_is_never_allocated(slab):
     assert 0 not in filled(slab, 8, 1000)
 
 
 @pytest.mark.parametrize("size", [1, 8, 24, 100, 1000, 30000, BLOCK_MAX, BLOCK_MAX + 1, 5 << 20])
-def test_a_block_keeps_its_bytes_to_the_last(slab, size):
+def test_block_keeps_all_its_bytes(slab, size):
     content = random.Random(size).randbytes(class_size(size))
     ref = slab.alloc(size)
     other = slab.alloc(size)
@@ -68,7 +68,7 @@ def test_powers_of_two_are_aligned_to_their_size_or_the_page(slab, power):
         assert slab.address(ref) % min(1 << power, PAGE) == 0
 
 
-def test_a_freed_block_is_the_next_given_out(slab):
+def test_freed_block_is_reused_first(slab):
     refs = filled(slab, 100, 50)
     memory = slab.memory
     for at in (7, 31, 8):
@@ -95,7 +95,7 @@ def test_pages_are_counted_as_they_are_touched(slab):
     assert slab.memory == before + 2 * PAGE
 
 
-def test_used_counts_classes(slab):
+def test_used_counts_class_sizes(slab):
     a, b = slab.alloc(100), slab.alloc(BLOCK_MAX + 5)
     assert slab.used == 104 + BLOCK_MAX + PAGE - TAIL
     slab.free(a)
@@ -109,14 +109,14 @@ def test_ten_thousand_small_blocks_cost_little_more_than_their_bytes(slab):
     assert slab.memory - empty <= 96 * 10_000 + PAGE
 
 
-def test_a_grown_class_takes_whole_huge_regions(slab):
+def test_grown_class_allocates_entire_huge_regions(slab):
     filled(slab, 4096, 2 * 512)
     memory = slab.memory
     slab.alloc(4096)
     assert memory + REGION <= slab.memory <= memory + REGION + PAGE
 
 
-def test_emptied_regions_go_back_but_for_one_regions_bytes(slab):
+def test_empty_regions_are_released_except_one(slab):
     empty = slab.memory
     refs = filled(slab, 4096, 5 * 512)
     assert slab.memory > empty + 9 * (1 << 20)
@@ -136,7 +136,7 @@ def test_the_fuller_regions_are_filled_first_so_that_others_drain(slab):
     assert slab.alloc(4096) == regions[1][0]
 
 
-def test_a_spare_is_used_again_by_any_class(slab):
+def test_spare_is_reused_by_any_class(slab):
     ref = slab.alloc(64)
     memory = slab.memory
     slab.free(ref)
@@ -145,7 +145,7 @@ def test_a_spare_is_used_again_by_any_class(slab):
     assert slab.memory == memory
 
 
-def test_a_large_block_leaves_its_mapping_to_the_next_until_trimmed(slab):
+def test_large_block_mapping_is_reused_until_trimmed(slab):
     slab.alloc(8)
     memory = slab.memory
     first = slab.alloc(5 << 20)
@@ -160,14 +160,14 @@ def test_a_large_block_leaves_its_mapping_to_the_next_until_trimmed(slab):
     assert slab.memory == taken
     slab.free(first)
     slab.trim()
-    assert slab.memory == taken  # it was used since the last time
+    assert slab.memory == taken  # it was used since the last trim
     slab.trim()
     slab.check()
     assert slab.memory <= memory + PAGE  # of bookkeeping
 
 
 @pytest.mark.parametrize("size", [600_000, (3 << 20) + 1, 9 << 20])
-def test_a_mapping_left_behind_is_cut_or_grown_to_the_next_block(slab, size):
+def test_reused_mapping_is_resized(slab, size):
     slab.free(slab.alloc(3 << 20))
     ref = slab.alloc(size)
     slab.check()
@@ -177,7 +177,7 @@ def test_a_mapping_left_behind_is_cut_or_grown_to_the_next_block(slab, size):
     assert slab.used == slab.block_size(ref) == class_size(size)
 
 
-def test_what_large_blocks_leave_is_bounded(slab):
+def test_cached_mappings_are_bounded(slab):
     memory = slab.memory
     for size, count in ((600_000, 60), (7 << 20, 5), (40 << 20, 1)):
         for ref in filled(slab, size, count):
@@ -186,7 +186,7 @@ def test_what_large_blocks_leave_is_bounded(slab):
         assert slab.memory <= memory + (17 << 20) + 2 * PAGE
 
 
-def test_what_large_blocks_leave_gives_way_to_the_budget():
+def test_cached_mappings_are_released_at_the_budget():
     slab = Slab(budget=20 << 20)
     slab.free(slab.alloc(16 << 20))
     slab.charge(10 << 20)
@@ -209,7 +209,7 @@ def test_a_large_block_skips_a_gap_too_short_for_it(slab):
     assert slab.alloc((4 << 20) - PAGE) == b
 
 
-def test_the_budget_stops_new_pages_and_leaves_no_trace():
+def test_allocation_over_the_budget_fails_cleanly():
     slab = Slab(budget=200_000)
     refs = []
     with pytest.raises(LimitError):
@@ -236,7 +236,7 @@ def test_a_free_block_is_usable_at_the_budget():
     slab.check()
 
 
-def test_spares_give_way_to_the_budget():
+def test_spares_are_released_at_the_budget():
     slab = Slab(budget=1_000_000)
     for ref in filled(slab, 1000, 900):
         slab.free(ref)
@@ -245,7 +245,7 @@ def test_spares_give_way_to_the_budget():
     assert slab.memory <= 1_000_000
 
 
-def test_near_the_budget_a_region_is_taken_by_pages():
+def test_near_the_budget_a_region_is_allocated_by_page():
     slab = Slab(budget=(4 << 20) + 300_000)
     filled(slab, 4096, 2 * 512 + 40)
     slab.check()
@@ -272,10 +272,10 @@ def test_closing_with_blocks_in_use_is_fine():
     del slab
 
 
-def test_a_prepared_region_is_what_a_grown_class_takes_next(slab):
+def test_grown_class_uses_the_preallocated_region(slab):
     filled(slab, 4096, 2 * 512)
     assert not slab.spare_needed
-    filled(slab, 4096, 512)  # the first of huge pages
+    filled(slab, 4096, 512)  # the first region with huge pages
     assert slab.spare_needed
     slab.prepare()
     slab.check()
@@ -284,7 +284,7 @@ def test_a_prepared_region_is_what_a_grown_class_takes_next(slab):
     assert slab.memory == memory
 
 
-def test_where_a_region_was_promised_and_is_not_there_pages_are_touched_one_by_one(slab):
+def test_late_preallocation_falls_back_to_single_pages(slab):
     filled(slab, 4096, 2 * 512)
     slab.promise()
     memory = slab.memory
@@ -295,7 +295,7 @@ def test_where_a_region_was_promised_and_is_not_there_pages_are_touched_one_by_o
     slab.check()
 
 
-def test_a_small_class_leaves_the_prepared_region_alone(slab):
+def test_small_class_does_not_use_the_preallocated_region(slab):
     slab.prepare()
     memory = slab.memory
     slab.alloc(64)
@@ -304,17 +304,17 @@ def test_a_small_class_leaves_the_prepared_region_alone(slab):
     slab.check()
 
 
-def test_a_prepared_region_gives_way_to_the_budget():
+def test_preallocated_region_is_released_at_the_budget():
     slab = Slab(budget=6 << 20)
     slab.prepare()
     filled(slab, 1000, 5000)
     slab.check()
-    slab.prepare()  # no room for it by now
+    slab.prepare()  # the budget no longer allows it
     slab.check()
     assert slab.memory <= 6 << 20
 
 
-def test_more_prepared_regions_than_are_kept(slab):
+def test_preallocated_regions_are_bounded(slab):
     for _ in range(20):
         slab.prepare()
         slab.check()

@@ -1,4 +1,4 @@
-"""Table: each verb, growth by leaves, reserving, shrinking, deleted slots, equal tags, walking."""
+"""Hash table: operations, growth, reservations, shrinking, deleted slots, equal tags and walks."""
 
 import random
 
@@ -54,7 +54,7 @@ def test_insert_find_replace_remove(table):
     assert (table.find(7), len(table)) == (None, 0)
 
 
-def test_the_face_refuses_what_the_table_requires(table):
+def test_binding_checks_the_preconditions(table):
     table.insert(7, 70)
     with pytest.raises(KeyError):
         table.insert(7, 71)
@@ -73,7 +73,7 @@ def test_no_hash_is_reserved(table, hash_):
     assert (table.find(hash_), table.find(hash_ ^ 1)) == (None, 2)
 
 
-def test_every_insert_leaves_a_sound_table(table):
+def test_every_insert_keeps_the_invariants(table):
     for payload, hash_ in enumerate(hashes_of(400)):
         table.insert(hash_, payload)
         table.check()
@@ -143,7 +143,7 @@ def test_repeated_hashes_count_each_time(table):
     assert table.moved == moved
 
 
-def test_removals_leave_a_reservation_alone(table):
+def test_removals_keep_a_reservation(table):
     old, new = hashes_of(3000), hashes_of(400, seed=2)
     fill(table, old)
     table.reserve(new)
@@ -166,7 +166,7 @@ def test_an_unused_reservation_is_dropped_by_the_next(table):
     assert table.memory < memory / 50
 
 
-def test_a_reservation_without_memory_leaves_the_entries():
+def test_failed_reservation_keeps_the_entries():
     table = Table(budget=400_000)
     hashes = hashes_of(3000)
     fill(table, hashes)
@@ -176,7 +176,7 @@ def test_a_reservation_without_memory_leaves_the_entries():
     assert table.find_many_nogil(hashes) == list(range(3000))
 
 
-def test_inserting_up_to_the_budget_keeps_what_is_there():
+def test_reaching_the_budget_keeps_the_entries():
     table = Table(budget=1_000_000)
     kept = []
     with pytest.raises(LimitError):
@@ -188,7 +188,7 @@ def test_inserting_up_to_the_budget_keeps_what_is_there():
     assert table.find_many_nogil(kept) == list(range(len(kept)))
 
 
-def test_an_emptied_table_gives_its_memory_back(table):
+def test_emptied_table_frees_its_memory(table):
     hashes = hashes_of(100_000)
     fill(table, hashes)
     full = table.memory
@@ -202,7 +202,7 @@ def test_an_emptied_table_gives_its_memory_back(table):
     assert table.slab_used < full / 50
 
 
-def test_removals_are_paid_by_few_moves(table):
+def test_removals_move_few_entries(table):
     hashes = hashes_of(50_000)
     fill(table, hashes)
     before = table.moved
@@ -253,7 +253,7 @@ def test_ten_thousand_equal_tags(table):
 
 
 def test_tags_that_agree_in_most_bits_do_not_blow_up_the_directory(table):
-    """Only the last two bits that a directory could use tell these apart."""
+    """These hashes differ only in the last two bits that a directory could use."""
     fill(table, [(n & 3) << 46 | n for n in range(8_000)])
     table.check()
     assert table.depth <= 6
@@ -267,13 +267,13 @@ def test_skewed_tags_split_where_they_differ(table):
     assert table.find_many_nogil(hashes) == list(range(40_000))
 
 
-def test_a_walk_gives_each_entry_once(table):
+def test_walk_returns_each_entry_once(table):
     hashes = hashes_of(30_000)
     fill(table, hashes)
     assert sorted(walked(table)) == sorted(zip(hashes, range(30_000), strict=True))
 
 
-def test_a_walk_keeps_its_promise_while_leaves_split_and_shrink(table):
+def test_walk_returns_stable_entries_once_while_leaves_split_and_shrink(table):
     stay, leave, come = hashes_of(9000), hashes_of(9000, seed=2), hashes_of(90_000, seed=3)
     fill(table, stay)
     fill(table, leave)
@@ -294,7 +294,7 @@ def test_a_walk_keeps_its_promise_while_leaves_split_and_shrink(table):
     assert set(stay) <= set(pairs) <= everything
 
 
-def test_a_walk_is_given_in_whole_leaves(table):
+def test_walk_returns_entire_leaves(table):
     fill(table, hashes_of(20_000))
     first, cursor, done = table.walk()
     assert not done
@@ -315,9 +315,9 @@ def test_closing_frees_everything_but_the_slab(table):
 
 
 @pytest.mark.parametrize("count", [7, 100, 3_000, 3_001, 50_000])
-@pytest.mark.parametrize("told", [0.5, 1.0, 3.0])
-def test_a_presized_table_is_a_table(table, count, told):
-    table.presize(int(count * told))
+@pytest.mark.parametrize("factor", [0.5, 1.0, 3.0])
+def test_presized_table_supports_all_operations(table, count, factor):
+    table.presize(int(count * factor))
     table.check()
     hashes = hashes_of(count)
     fill(table, hashes)
@@ -336,7 +336,7 @@ def test_a_presized_table_does_not_grow(table):
     assert table.memory == memory
 
 
-def test_presizing_helps_or_does_nothing():
+def test_presize_is_ignored_over_the_budget_or_when_not_empty():
     t = Table(300_000)
     before = t.memory
     t.presize(10_000_000)  # more than the budget

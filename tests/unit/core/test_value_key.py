@@ -1,4 +1,4 @@
-"""Order keys: the order of types, exact numbers, equality as value_equal has it."""
+"""Order keys: the order of types, exact numbers, and the same equality as value_equal."""
 
 import math
 from datetime import datetime, timedelta, timezone
@@ -67,7 +67,7 @@ def rank(value):
 
 
 def compare(a, b):
-    """The order of the documentation, value by value."""
+    """Compare two values in the documented order."""
     if rank(a) != rank(b):
         return -1 if rank(a) < rank(b) else 1
     if isinstance(a, dict):
@@ -119,7 +119,7 @@ def test_keys_are_equal_where_values_are(pair):
 
 
 @given(values, values)
-def test_no_key_begins_another(a, b):
+def test_no_key_is_a_prefix_of_another(a, b):
     x, y = order_key(a), order_key(b)
     assert x == y or not (x.startswith(y) or y.startswith(x))
     assert 0 < x[0] < 255 and 0 < order_key(a, descending=True)[0] < 255
@@ -147,12 +147,12 @@ def test_the_limit_is_exact(value):
 
 
 @pytest.mark.parametrize("value", [object(), 2**63, "\ud800", datetime(2024, 1, 1), {1: 2}, {1}])
-def test_what_no_document_could_hold(value):
+def test_unsupported_values_are_rejected(value):
     with pytest.raises(SchemaError):
         order_key(value)
 
 
-def test_every_zero_and_one_in_a_text_is_escaped():
+def test_bytes_0_and_1_in_strings_are_escaped():
     for size in range(1, 26):
         for at in range(size):
             for byte, escaped in ((0, "\1\1"), (1, "\1\2"), (2, "\2"), (127, "\x7f")):

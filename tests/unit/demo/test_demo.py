@@ -1,4 +1,4 @@
-"""The demonstration: traces, shares, latencies, the whole run with its kill, and a proof that fails."""
+"""The demo: traces, job distribution, latencies, a full run with its kill, and failing checks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ TRACE = """\
 """
 
 
-def test_made_jobs_are_always_the_same():
+def test_synthetic_jobs_are_deterministic():
     jobs = list(synthetic_jobs(50))
     assert jobs == list(synthetic_jobs(50))
     assert jobs == list(synthetic_jobs(80))[:50]
@@ -34,7 +34,7 @@ def test_made_jobs_are_always_the_same():
 
 
 @pytest.mark.parametrize("pack", [bytes, gzip.compress], ids=["plain", "gzip"])
-def test_a_trace(pack, tmp_path):
+def test_trace_is_parsed(pack, tmp_path):
     path = tmp_path / "trace.swf"
     path.write_bytes(pack(TRACE.encode()))
     problems = []
@@ -56,13 +56,13 @@ def test_bad_lines_of_a_trace_are_reported_with_their_number(tmp_path):
     assert [problem.split(": ", 1)[0] for problem in problems] == [
         f"{path}:{line}" for line in (7, 8, 9, 10, 11)
     ]
-    assert "18 columns are wanted, not 3" in problems[0]
-    assert "job 1 is there already" in problems[1]
-    assert "'x2' is not a whole number" in problems[2]
+    assert "expected 18 columns, got 3" in problems[0]
+    assert "duplicate job number 1" in problems[1]
+    assert "must be an integer, got 'x2'" in problems[2]
 
 
 @pytest.mark.parametrize("content", [None, gzip.compress(TRACE.encode())[:-10], b"\x1f\x8b\x08"])
-def test_a_trace_that_cannot_be_read(content, tmp_path):
+def test_unreadable_trace_raises(content, tmp_path):
     path = tmp_path / "trace.swf"
     if content is not None:
         path.write_bytes(content)
@@ -70,7 +70,7 @@ def test_a_trace_that_cannot_be_read(content, tmp_path):
         list(trace_jobs(str(path), lambda text: None))
 
 
-def test_shares_are_disjoint_but_for_the_contested():
+def test_shares_are_disjoint_except_for_contested_jobs():
     waiting = [(f"j{n}", 0) for n in range(1000)]
     lists = shares(waiting, 4)
     contested = set(waiting[::CONTESTED])
@@ -80,7 +80,7 @@ def test_shares_are_disjoint_but_for_the_contested():
     assert max(map(len, lists)) - min(map(len, lists)) < 30
 
 
-def test_percentiles_are_right_to_three_percent():
+def test_percentiles_are_accurate_to_three_percent():
     latencies = Latencies()
     for nanoseconds in range(1, 100_001):
         latencies.add(nanoseconds)
@@ -98,14 +98,14 @@ def test_percentiles_are_right_to_three_percent():
 
 
 @pytest.mark.parametrize("mode", ["persistent", "memory-first", "hybrid"])
-def test_the_whole_run(mode, tmp_path, capfd):
+def test_full_run(mode, tmp_path, capfd):
     keep = tmp_path / "kept"
     code = main(["demo", "--jobs", "3000", "--workers", "3", "--mode", mode, "--keep", str(keep)])
     out, err = capfd.readouterr()
     assert (code, err) == (0, ""), out
     assert "killed the worker process (SIGKILL)" in out
-    assert "proved: each of the 3,000 jobs ran exactly once" in out
-    assert "NOT TRUE" not in out
+    assert "verified: each of the 3,000 jobs ran exactly once" in out
+    assert "FAILED" not in out
     assert re.search(r"claim latency +p50 [\d.,]+ µs, p99 [\d.,]+ µs", out)
     with velocity.open(keep) as db:
         assert db["jobs"].count({"state": "done"}) == 3000
@@ -113,8 +113,8 @@ def test_the_whole_run(mode, tmp_path, capfd):
 
 
 @pytest.mark.parametrize("jobs", [2, 3, 10, 1000])
-def test_few_jobs_are_killed_half_way_too(jobs, capfd):
-    """They were all done before the first report came, and the kill after the work."""
+def test_small_runs_are_also_killed_halfway(jobs, capfd):
+    """The kill must come during the work, even if all jobs could finish before the first report."""
     assert main(["demo", "--jobs", str(jobs), "--workers", "2"]) == 0
     out = capfd.readouterr().out
     done = int(re.search(r"\(SIGKILL\) after ([\d,]+) jobs", out)[1].replace(",", ""))
@@ -127,10 +127,10 @@ def test_a_trace_is_run(tmp_path, capfd):
     assert main(["demo", "--trace", str(path), "--workers", "2"]) == 0
     out, err = capfd.readouterr()
     assert "each of the 3 jobs ran exactly once" in out
-    assert err == f"skipped: {path}:7: 18 columns are wanted, not 1\n"
+    assert err == f"skipped: {path}:7: expected 18 columns, got 1\n"
 
 
-def test_a_directory_that_is_in_use_is_refused(tmp_path, capfd):
+def test_keep_rejects_a_non_empty_directory(tmp_path, capfd):
     (tmp_path / "file").touch()
     assert main(["demo", "--keep", str(tmp_path)]) == 2
     assert "--keep" in capfd.readouterr().err
@@ -138,7 +138,7 @@ def test_a_directory_that_is_in_use_is_refused(tmp_path, capfd):
 
 @pytest.fixture
 def proved(tmp_path):
-    """A finished run of four jobs; call it with a change to make, for the proof's lines."""
+    """Return a function that applies a change to a finished run of four jobs and verifies it."""
 
     def prove_after(change):
         with velocity.open(tmp_path / "d", storage_mode="persistent") as db:
@@ -159,7 +159,7 @@ def proved(tmp_path):
     return prove_after
 
 
-def test_the_proof_holds(proved):
+def test_checks_pass_on_a_correct_run(proved):
     proof = proved(lambda db: None)
     assert proof.holds
     assert len(proof.lines) == 6
@@ -173,21 +173,21 @@ FAULTS = {
     "no run": (lambda db: db.delete("runs", "j1"), "j1 is done but has no run"),
     "ran twice": (lambda db: db.update("runs", "j1", {"attempt": 1}), "j1 ran 2 times"),
     "another ran it": (lambda db: db.update("jobs", "j1", {"executor": "v"}), "by v but run by w"),
-    "ran for no job": (lambda db: db.put("runs", "x", {}), "x ran but is no job"),
+    "ran for no job": (lambda db: db.put("runs", "x", {}), "x has a run but no job"),
     "version": (lambda db: db.update("jobs", "j1", {}), "j1 has version 4 after 1 attempts"),
 }
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_the_proof_fails(name, proved):
-    change, says = FAULTS[name]
+def test_checks_detect_each_fault(name, proved):
+    change, message = FAULTS[name]
     proof = proved(change)
     assert not proof.holds
-    assert any(says in line for line in proof.lines)
-    assert any(line.startswith("NOT TRUE") for line in proof.lines)
+    assert any(message in line for line in proof.lines)
+    assert any(line.startswith("FAILED") for line in proof.lines)
 
 
-def test_claims_that_were_left_are_taken_back():
+def test_abandoned_claims_are_requeued():
     with velocity.open() as db:
         jobs = db.create_collection("jobs")
         jobs.insert("a", {"state": "running", "executor": "dead", "attempt": 1})

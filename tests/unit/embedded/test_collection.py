@@ -1,4 +1,4 @@
-"""What Collection adds to the core: scans in chunks, views, taking out, refusals of filters."""
+"""Collection methods above the core: chunked scans, views, pop, counts and handles."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_scan_over_several_chunks(users):
     assert [doc["n"] for doc in users.scan(reverse=True)] == list(reversed(range(count)))
 
 
-def test_a_scan_leaves_out_what_has_gone(users):
+def test_scan_skips_deleted_documents(users):
     users.put_many((f"u{n:05}", {"n": n}) for n in range(3 * CHUNK))
     scan = users.scan(limit=CHUNK + 10)
     assert next(scan)["n"] == 0
@@ -44,12 +44,12 @@ def test_a_scan_leaves_out_what_has_gone(users):
 
 
 @pytest.mark.parametrize("limit", [-1, 1.5, "5", True])
-def test_a_limit_is_a_whole_number(limit, users):
+def test_limit_must_be_a_non_negative_integer(limit, users):
     with pytest.raises(QueryError, match="limit"):
         users.scan(limit=limit)
 
 
-def test_a_limit_of_nothing(users):
+def test_limit_of_zero(users):
     users.put("a", {})
     assert list(users.scan(limit=0)) == []
 
@@ -67,7 +67,7 @@ def test_views(users):
     assert len(list(values)) <= CHUNK
 
 
-def test_taking_out(users):
+def test_pop_and_popitem(users):
     users.put("a", {"n": 1})
     assert users.pop("a")["n"] == 1
     assert users.pop("a", None) is None
@@ -80,7 +80,7 @@ def test_taking_out(users):
         users.popitem()
 
 
-def test_one_thread_gets_each_document(users):
+def test_concurrent_popitem_returns_each_document_once(users):
     users.put_many((f"u{n}", {}) for n in range(300))
     taken = [[] for _ in range(4)]
 
@@ -114,7 +114,7 @@ def test_count(users):
     assert users.count({"missing": 1}) == 0
 
 
-def test_names_and_levels(db, users):
+def test_repr_of_collection_and_database(db, users):
     assert repr(users) == "<velocity.Collection 'users', local>"
     assert db["users"] is users
     assert repr(db) == "<velocity.VelocityDB 'memory', memory-only>"
@@ -122,12 +122,12 @@ def test_names_and_levels(db, users):
     assert repr(db) == "<velocity.VelocityDB 'memory', closed>"
 
 
-def test_an_unknown_level_names_the_known(users):
-    with pytest.raises(ConsistencyError, match="'sometimes'.*'local', 'eventual'"):
+def test_unknown_consistency_level_lists_the_valid_ones(users):
+    with pytest.raises(ConsistencyError, match="'local', 'eventual'.*got 'sometimes'"):
         users.get("a", consistency="sometimes")
 
 
-def test_handles_come_and_go_with_their_collection(db, users):
+def test_handle_is_invalid_after_its_collection_is_dropped(db, users):
     db.drop_collection("users")
     again = db.create_collection("users")
     assert again is not users
@@ -137,7 +137,7 @@ def test_handles_come_and_go_with_their_collection(db, users):
 
 
 def test_pop_returns_what_it_deleted(users, monkeypatch):
-    """Another writes between pop's read and its delete: pop must not lose that write."""
+    """pop must not lose a concurrent write between its read and its delete."""
     delete = filtered_writes.delete_if_unchanged
     rivals = [{"n": 2}]
 
@@ -152,7 +152,7 @@ def test_pop_returns_what_it_deleted(users, monkeypatch):
     assert "a" not in users
 
 
-def test_a_handle_made_while_its_collection_is_dropped_is_not_given_out(db, users, monkeypatch):
+def test_handle_created_during_a_drop_is_not_returned(db, users, monkeypatch):
     db.drop_collection("users")
     db.create_collection("jobs")
 

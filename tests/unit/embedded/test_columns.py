@@ -1,4 +1,4 @@
-"""What columns say when a package is not there."""
+"""Columnar methods and their optional packages."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CALLS = {
 
 
 @pytest.mark.parametrize("module", CALLS)
-def test_without_the_package_the_error_says_how_to_get_it(monkeypatch, module):
+def test_missing_package_error_has_the_install_command(monkeypatch, module):
     call, extra = CALLS[module]
     monkeypatch.setitem(sys.modules, module, None)
     with velocity.open() as db:

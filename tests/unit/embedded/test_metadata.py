@@ -1,4 +1,4 @@
-"""What the manifest keeps with a collection: its bytes, what survives, and that a failure changes nothing."""
+"""Collection metadata in the manifest: its encoding, durability, and atomicity on failure."""
 
 from __future__ import annotations
 
@@ -37,16 +37,16 @@ def test_round_trip(metadata):
     assert (pack(metadata) == b"") is (metadata == {})
 
 
-def test_what_is_no_metadata_is_refused():
+def test_invalid_metadata_is_rejected():
     data = pack(METADATA)
     for size in range(1, len(data)):
         with pytest.raises(ValueError):
             unpack(data[:size])
-    with pytest.raises(ValueError, match="version 2 is unknown"):
+    with pytest.raises(ValueError, match="unknown format version 2"):
         unpack(b"\2" + data[1:])
 
 
-def test_created_with_changed_and_gone(users, db):
+def test_metadata_is_created_changed_and_dropped(users, db):
     assert read_metadata(users) == {}
     db._backend.engine.create_collection("described", 0, pack(METADATA))
     described = db["described"]
@@ -62,7 +62,7 @@ def test_created_with_changed_and_gone(users, db):
     assert read_metadata(db["described"]) == {}
 
 
-def test_kept_across_reopening(durable):
+def test_metadata_survives_reopening(durable):
     db = durable.open()
     users = db.create_collection("users")
     change_metadata(users, lambda m: m.update(METADATA))
@@ -75,8 +75,8 @@ def test_kept_across_reopening(durable):
         db.compact()
 
 
-def test_kept_by_a_crash_as_soon_as_it_returns(durable):
-    """With every write that was acknowledged before it, in every mode."""
+def test_metadata_change_survives_a_crash(durable):
+    """Every write acknowledged before the change survives too, in every storage mode."""
     db = durable.open()
     users = db.create_collection("users")
     for n in range(3):
@@ -90,7 +90,7 @@ def test_kept_by_a_crash_as_soon_as_it_returns(durable):
 
 
 @pytest.mark.parametrize("point", ["write", "sync"])
-def test_a_store_that_fails_changes_nothing(persistent, point):
+def test_failed_store_changes_nothing(persistent, point):
     db = persistent.open()
     users = db.create_collection("users")
     change_metadata(users, lambda m: m.update(METADATA))
@@ -101,19 +101,19 @@ def test_a_store_that_fails_changes_nothing(persistent, point):
     try:
         persistent.close()
     except StorageError:
-        pass  # after a failed sync it says so
+        pass  # close reports the failed sync
     with persistent.open() as db:
         assert read_metadata(db["users"]) == METADATA
 
 
-def test_bounds_and_damage(users, db):
+def test_size_limit_and_corruption(users, db):
     with pytest.raises(SchemaError, match="at most 1048576 bytes"):
         change_metadata(users, lambda m: m.update(text="x" * (1 << 20)))
     with pytest.raises(SchemaError, match="at most 1048576 bytes"):
         db._backend.engine.create_collection("large", 0, bytes((1 << 20) + 1))
     assert "large" not in db.list_collections()
     db._backend.engine.set_metadata(users, bytes(1 << 20))
-    with pytest.raises(CorruptionError, match="'users' cannot be read"):
+    with pytest.raises(CorruptionError, match="cannot read .* of collection 'users'"):
         read_metadata(users)
     db._backend.engine.set_metadata(users, b"")
 
@@ -131,7 +131,7 @@ def _add(key, metadata):
     metadata[key] = 1
 
 
-def test_closed():
+def test_closed_database_raises():
     db = velocity.open()
     users = db.create_collection("users")
     db.close()

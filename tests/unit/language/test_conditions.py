@@ -1,4 +1,4 @@
-"""conditions.py: what the planner takes from an anchored regular expression."""
+"""The key range that the planner derives from an anchored regular expression."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PREFIXES = {
     r"^a\Bb": "a",
     "^é\\.": "é.",
 }
-NOTHING = ["abc", "^", "^.a", r"^\d", "^a*", r"^\.*", "^(?i)ab", "^ab|c", r"^\w\.", "^[a]b"]
+WITHOUT_PREFIX = ["abc", "^", "^.a", r"^\d", "^a*", r"^\.*", "^(?i)ab", "^ab|c", r"^\w\.", "^[a]b"]
 
 
 def limits(pattern):
@@ -30,13 +30,13 @@ def limits(pattern):
 
 
 @pytest.mark.parametrize("pattern", PREFIXES)
-def test_a_prefix_is_a_range(pattern):
+def test_anchored_prefix_gives_a_range(pattern):
     found, prefix = limits(pattern), PREFIXES[pattern]
     assert (found.low.value, found.low.included) == (prefix, True)
     assert found.high.value == prefix[:-1] + chr(ord(prefix[-1]) + 1) and not found.high.included
     assert not found.exact
 
 
-@pytest.mark.parametrize("pattern", NOTHING)
-def test_no_prefix_no_range(pattern):
+@pytest.mark.parametrize("pattern", WITHOUT_PREFIX)
+def test_pattern_without_a_prefix_gives_no_range(pattern):
     assert not limits(pattern).usable

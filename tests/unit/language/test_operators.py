@@ -1,4 +1,4 @@
-"""Update operators as pure functions: what each does, and what each refuses."""
+"""Update operators as pure functions: their results and their errors."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ RESULTS = {
 
 
 @pytest.mark.parametrize("name", RESULTS)
-def test_results(name):
+def test_operator_results(name):
     operators, changes = RESULTS[name]
     before = copy.deepcopy(START)
     result = Update(operators).apply(START)
@@ -90,86 +90,110 @@ def test_results(name):
     assert START == before
 
 
-def test_rename_moves_to_the_end_and_over_what_is_there():
+def test_rename_moves_the_field_to_the_end_and_overwrites():
     result = Update({"$rename": {"n": "s", "o.a": "top"}}).apply(START)
     assert list(result) == ["f", "o", "l", "z", "s", "top"]
     assert (result["s"], result["top"], result["o"]) == (1, 1, {"l": [1, {"b": 2}]})
 
 
-def test_zero_has_the_type_of_the_factor():
+def test_mul_of_a_missing_field_has_the_type_of_the_factor():
     result = Update({"$mul": {"i": 3, "j": 1.5}}).apply({})
     assert [type(result[name]) for name in "ij"] == [int, float]
 
 
-REFUSED = {
-    "unknown": ({"$cut": {"l": 1}}, r"\$cut: unknown.*\$set"),
-    "plain field": ({"$set": {"a": 1}, "b": 2}, "'b': an update holds operators or plain fields"),
-    "paths": ({"$set": [1]}, r"\$set: wants an object.*list"),
-    "path type": ({"$set": {5: 1}}, r"\$set 5: a path is a string"),
-    "empty path": ({"$set": {"": 1}}, "no empty part"),
-    "positional": ({"$set": {"l.$": 1}}, r"\$: the filter says nothing about an element"),
-    "positional first": ({"$set": {"$[].a": 1}}, r"'\$\[\]' cannot stand here"),
-    "into a scalar": ({"$set": {"n.x": 1}}, r"\$set 'n.x': 'x' cannot be inside .* int"),
+INVALID = {
+    "unknown": ({"$cut": {"l": 1}}, r"unknown update operator '\$cut'.*\$set"),
+    "plain field": (
+        {"$set": {"a": 1}, "b": 2},
+        "cannot mix operators and plain fields, got the field 'b'",
+    ),
+    "paths": ({"$set": [1]}, r"\$set requires a dict.*got list"),
+    "path type": ({"$set": {5: 1}}, r"\$set: a path must be a string, got 5"),
+    "empty path": ({"$set": {"": 1}}, "empty component"),
+    "positional": ({"$set": {"l.$": 1}}, r"positional \$: the filter did not match a list element"),
+    "positional first": ({"$set": {"$[].a": 1}}, r"invalid path component '\$\[\]'"),
+    "into a scalar": (
+        {"$set": {"n.x": 1}},
+        r"\$set 'n.x': cannot access field 'x' in a value of type int",
+    ),
     "into null": ({"$set": {"z.x": 1}}, "null"),
-    "into a list by name": ({"$set": {"l.x": 1}}, "a position is wanted"),
-    "far past a list": ({"$set": {"l.9999999": 1}}, "too far"),
-    "twice": ({"$set": {"n": 1}, "$inc": {"n": 1}}, "'n': this path is changed twice"),
-    "inside": ({"$set": {"o": 1}, "$unset": {"o.l.1": 1}}, "'o.l.1': this path is changed twice"),
-    "rename target": ({"$set": {"t": 1}, "$rename": {"n": "t"}}, "'t': this path"),
-    "rename to itself": ({"$rename": {"n": "n"}}, "twice"),
-    "rename to a number": ({"$rename": {"n": 5}}, "5: a path is a string"),
+    "into a list by name": ({"$set": {"l.x": 1}}, "in a list. Use a position"),
+    "far past a list": (
+        {"$set": {"l.9999999": 1}},
+        "position 9999999 is more than .* past the end",
+    ),
+    "twice": ({"$set": {"n": 1}, "$inc": {"n": 1}}, "'n': the update also changes this path"),
+    "inside": (
+        {"$set": {"o": 1}, "$unset": {"o.l.1": 1}},
+        "'o.l.1': the update also changes this path",
+    ),
+    "rename target": (
+        {"$set": {"t": 1}, "$rename": {"n": "t"}},
+        "'t': the update also changes this path",
+    ),
+    "rename to itself": ({"$rename": {"n": "n"}}, "also changes this path"),
+    "rename to a number": ({"$rename": {"n": 5}}, "a path must be a string, got 5"),
     "rename in a list": ({"$rename": {"o.l.0": "x"}}, "through a list"),
-    "inc by bool": ({"$inc": {"n": True}}, "wants a number, not bool"),
-    "inc a string": ({"$inc": {"s": 1}}, r"\$inc 's': the value there is not a number but str"),
-    "inc over": ({"$inc": {"n": 2**63 - 1}}, "does not fit 64 bits"),
-    "mul over": ({"$set": {"m": 1}, "$mul": {"n": 2**64}}, "does not fit 64 bits"),
-    "float over": ({"$mul": {"f": 10**400}}, "does not fit a float"),
-    "push to a scalar": ({"$push": {"n": 1}}, "not a list but int"),
-    "push modifier": ({"$push": {"l": {"$each": [1], "$up": 2}}}, r"'l': \$up: unknown modifier"),
-    "push without each": ({"$push": {"l": {"$slice": 2}}}, r"\$slice: wants \$each beside it"),
-    "push slice": ({"$push": {"l": {"$each": [], "$slice": 1.5}}}, r"\$slice wants a whole number"),
-    "push position": ({"$push": {"l": {"$each": [], "$position": True}}}, r"\$position wants"),
-    "push sort": ({"$push": {"l": {"$each": [], "$sort": 2}}}, r"\$sort wants 1, -1 or"),
-    "push sort by": ({"$push": {"l": {"$each": [], "$sort": {"a": "up"}}}}, "'a': wants 1 or -1"),
+    "inc by bool": ({"$inc": {"n": True}}, "expected a number, got bool"),
+    "inc a string": ({"$inc": {"s": 1}}, r"\$inc 's': the stored value must be a number, got str"),
+    "inc over": ({"$inc": {"n": 2**63 - 1}}, "out of range for a 64-bit integer"),
+    "mul over": ({"$set": {"m": 1}, "$mul": {"n": 2**64}}, "out of range for a 64-bit integer"),
+    "float over": ({"$mul": {"f": 10**400}}, "out of range for a float"),
+    "push to a scalar": ({"$push": {"n": 1}}, "must be a list, got int"),
+    "push modifier": ({"$push": {"l": {"$each": [1], "$up": 2}}}, r"'l': unknown modifier '\$up'"),
+    "push without each": ({"$push": {"l": {"$slice": 2}}}, r"\$slice requires \$each"),
+    "push slice": ({"$push": {"l": {"$each": [], "$slice": 1.5}}}, r"\$slice requires an integer"),
+    "push position": (
+        {"$push": {"l": {"$each": [], "$position": True}}},
+        r"\$position requires an integer",
+    ),
+    "push sort": ({"$push": {"l": {"$each": [], "$sort": 2}}}, r"\$sort requires 1, -1 or"),
+    "push sort by": (
+        {"$push": {"l": {"$each": [], "$sort": {"a": "up"}}}},
+        "direction of 'a' must be 1 or -1",
+    ),
     "push sort path": (
         {"$push": {"l": {"$each": [], "$sort": {"a..b": 1}}}},
-        "without empty parts",
+        "without empty components",
     ),
-    "add to a scalar": ({"$addToSet": {"n": 1}}, r"\$addToSet 'n': .* not a list but int"),
+    "add to a scalar": ({"$addToSet": {"n": 1}}, r"\$addToSet 'n': .* must be a list, got int"),
     "add modifier": (
         {"$addToSet": {"l": {"$each": [1], "$slice": 2}}},
-        r"\$slice: unknown modifier",
+        r"unknown modifier '\$slice'",
     ),
-    "pull from a scalar": ({"$pull": {"s": 1}}, "not a list but str"),
+    "pull from a scalar": ({"$pull": {"s": 1}}, "must be a list, got str"),
     "pull by nonsense": ({"$pull": {"l": {"$foo": 1}}}, r"\$pull 'l': .*\$foo"),
-    "pop from a scalar": ({"$pop": {"z": 1}}, "not a list but null"),
-    "pop two": ({"$pop": {"l": 2}}, r"\$pop 'l': wants 1 .* or -1"),
-    "pop true": ({"$pop": {"l": True}}, "not True"),
-    "current date": ({"$currentDate": {"n": False}}, r"\$currentDate 'n': wants true or"),
-    "current thing": ({"$currentDate": {"n": {"$type": "int"}}}, "wants true or"),
-    "min into a scalar": ({"$min": {"n.x": 1}}, "'x' cannot be"),
-    "set and set on insert": ({"$set": {"n": 1}, "$setOnInsert": {"n": 1}}, "changed twice"),
-    "push each": ({"$push": {"l": {"$each": 1}}}, r"\$each wants a list"),
+    "pop from a scalar": ({"$pop": {"z": 1}}, "must be a list, got null"),
+    "pop two": ({"$pop": {"l": 2}}, r"\$pop 'l': expected 1 .* or -1"),
+    "pop true": ({"$pop": {"l": True}}, "got True"),
+    "current date": ({"$currentDate": {"n": False}}, r"\$currentDate 'n': expected True or"),
+    "current thing": ({"$currentDate": {"n": {"$type": "int"}}}, "expected True or"),
+    "min into a scalar": ({"$min": {"n.x": 1}}, "cannot access field 'x'"),
+    "set and set on insert": (
+        {"$set": {"n": 1}, "$setOnInsert": {"n": 1}},
+        "also changes this path",
+    ),
+    "push each": ({"$push": {"l": {"$each": 1}}}, r"\$each requires a list"),
 }
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_refused(name):
-    operators, text = REFUSED[name]
+@pytest.mark.parametrize("name", INVALID)
+def test_invalid_update_is_rejected(name):
+    operators, text = INVALID[name]
     before = copy.deepcopy(START)
     with pytest.raises(QueryError, match=text):
         Update(operators).apply(START)
     assert START == before
 
 
-def test_what_is_an_operator_update():
+def test_has_operators():
     assert has_operators({"$set": {}})
     assert has_operators({"a": 1, "$x": 1})
     assert not has_operators({"a": {"$x": 1}})
     assert not has_operators({})
 
 
-def test_the_argument_is_not_shared():
+def test_argument_is_copied():
     argument = {"list": [1]}
     result = Update({"$set": {"a": argument}, "$push": {"b": argument}}).apply({})
     argument["list"].append(2)
@@ -182,7 +206,7 @@ def test_set_on_insert():
     assert update.apply({}) == {"c": 2}
 
 
-def test_the_current_date_is_that_of_the_call():
+def test_current_date_is_fixed_when_the_update_is_created():
     before = datetime.now(timezone.utc)
     update = Update({"$currentDate": {"a": True, "b.c": {"$type": "date"}}})
     after = datetime.now(timezone.utc)

@@ -1,4 +1,4 @@
-"""Schemas as objects: made by add_field, from dicts and dataclasses, and what is refused."""
+"""Schema objects: built with add_field, from dicts and from dataclasses, and their errors."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from velocity import Field, FieldType, Schema, SchemaError
 NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
 
 
-def test_fields_in_order_and_what_they_say():
+def test_field_order_attributes_and_repr():
     schema = (
         Schema("processes")
         .add_field("id", FieldType.STRING, required=True, indexed=True, unique=True)
@@ -55,7 +55,7 @@ def test_to_dict_and_back():
         "fields": {"t": {"type": "TIME", "default": NOON}, "l": {"type": "ARRAY", "default": [1]}},
     }
     assert Schema.from_dict(d) == schema
-    d["fields"]["l"]["default"].append(2)  # a copy of its own
+    d["fields"]["l"]["default"].append(2)  # an independent copy
     assert schema["l"].default == [1]
     assert Schema.from_dict(
         {"fields": {"a": "int", "b": FieldType.BOOL, "c": {"type": "Time", "required": True}}}
@@ -79,7 +79,7 @@ def test_round_trip(name, strict, given):
     assert (schema == Schema.from_dict({**schema.to_dict(), "strict": not strict})) is False
 
 
-def test_equal_means_the_same_in_the_same_order():
+def test_equality_depends_on_fields_and_order():
     a, b = Schema().add_field("a", "int"), Schema().add_field("b", "int")
     assert a.add_field("b", "int") != b.add_field("a", "int")
     assert Schema().add_field("a", "bool", default=True) != Schema().add_field(
@@ -91,58 +91,58 @@ def test_equal_means_the_same_in_the_same_order():
 @pytest.mark.parametrize(
     ("make", "why"),
     [
-        (lambda: Schema(1), "name is a str, not int"),
-        (lambda: Schema(strict=1), "strict wants a bool, not int"),
-        (lambda: Schema().add_field(1, "int"), "name is a str, not int"),
-        (lambda: Schema().add_field("", "int"), "field '': a name is not empty"),
-        (lambda: Schema().add_field("a.b", "int"), "field 'a.b': a name is not empty, has no dot"),
-        (lambda: Schema().add_field("$a", "int"), "does not begin with"),
-        (lambda: Schema().add_field("\ud800", "int"), "not valid Unicode"),
+        (lambda: Schema(1), "schema name must be a string, got int"),
+        (lambda: Schema(strict=1), "strict must be a boolean, got int"),
+        (lambda: Schema().add_field(1, "int"), "field name must be a string, got int"),
+        (lambda: Schema().add_field("", "int"), "field name must be a non-empty string.*got ''"),
+        (lambda: Schema().add_field("a.b", "int"), r"without '\.'.*got 'a\.b'"),
+        (lambda: Schema().add_field("$a", "int"), r"a leading '\$', got '\$a'"),
+        (lambda: Schema().add_field("\ud800", "int"), "must be encodable in UTF-8"),
         (
             lambda: Schema().add_field("a", "number"),
-            "field 'a': unknown type 'number'; known: STRING INT",
+            "field 'a': unknown type 'number': expected one of STRING, INT",
         ),
         (lambda: Schema().add_field("a", int), "field 'a': unknown type <class 'int'>"),
-        (lambda: Schema().add_field("a", "int").add_field("a", "int"), "has a field 'a' already"),
+        (lambda: Schema().add_field("a", "int").add_field("a", "int"), "field 'a' already exists"),
         (
             lambda: Schema().add_field("a", "int", required=1),
-            "field 'a': required wants a bool, not int",
+            "field 'a': required must be a boolean, got int",
         ),
         (
             lambda: Schema().add_field("a", "int", default="x"),
-            "default: field 'a' wants INT, not str",
+            "default: field 'a' must be INT, got str",
         ),
         (
             lambda: Schema().add_field("a", "time", default=datetime(2026, 1, 1)),
-            "default: a: a datetime must say its time zone",
+            "default: a: naive datetimes are not supported",
         ),
         (
             lambda: Schema().add_field("a", "int", default=1, unique=True),
-            "unique field can have no default",
+            "unique field cannot have a default",
         ),
-        (lambda: Schema().add_field("a", "int", fulltext=True), "fulltext wants STRING"),
-        (lambda: Schema.from_dict([]), "made of a dict, not list"),
+        (lambda: Schema().add_field("a", "int", fulltext=True), "fulltext requires type STRING"),
+        (lambda: Schema.from_dict([]), "must be a Schema or a dict, got list"),
         (
             lambda: Schema.from_dict({"title": "x"}),
-            "a schema: unknown setting 'title'; known: name strict fields",
+            "schema: unknown key 'title': expected one of name, strict, fields",
         ),
         (
             lambda: Schema.from_dict({"fields": ["a"]}),
-            "fields: wants a dict of names and fields, not list",
+            "fields must be a dict of names and definitions, got list",
         ),
-        (lambda: Schema.from_dict({"fields": {"a": {}}}), "field 'a': its type is missing"),
+        (lambda: Schema.from_dict({"fields": {"a": {}}}), "field 'a': missing required key 'type'"),
         (
             lambda: Schema.from_dict({"fields": {"a": {"type": "int", "size": 1}}}),
-            "field 'a': unknown setting 'size'",
+            "field 'a': unknown key 'size'",
         ),
         (
             lambda: Schema.from_dict({"fields": {"a": {"type": "int", "name": "b"}}}),
-            "field 'a': unknown setting 'name'",
+            "field 'a': unknown key 'name'",
         ),
-        (lambda: Schema.from_model(int), "wants a dataclass, not <class 'int'>"),
+        (lambda: Schema.from_model(int), "must be a dataclass, .* got <class 'int'>"),
     ],
 )
-def test_what_cannot_be_is_refused(make, why):
+def test_invalid_schema_is_rejected(make, why):
     with pytest.raises(SchemaError, match=why):
         make()
 
@@ -242,15 +242,23 @@ def test_from_a_dataclass():
 @pytest.mark.parametrize(
     ("hint", "default", "why"),
     [
-        (Any, None, "field 'x': no field type stands for typing.Any; name one"),
-        (complex, None, "no field type stands for <class 'complex'>"),
-        (Union[int, str], 1, "no field type stands for"),  # noqa: UP007
-        ("Missing", 1, "the types cannot be read: name 'Missing' is not defined"),
-        (str, field(default_factory=uuid.uuid4), "field 'x': default_factory=uuid4 cannot be kept"),
-        (int, "text", "default: field 'x' wants INT, not str"),
+        (Any, None, "field 'x': cannot derive a field type from typing.Any. Specify one"),
+        (complex, None, "cannot derive a field type from <class 'complex'>"),
+        (Union[int, str], 1, "cannot derive a field type from"),  # noqa: UP007
+        (
+            "Missing",
+            1,
+            "cannot resolve the type annotations of Model: name 'Missing' is not defined",
+        ),
+        (
+            str,
+            field(default_factory=uuid.uuid4),
+            "field 'x': default_factory=uuid4 is not supported",
+        ),
+        (int, "text", "default: field 'x' must be INT, got str"),
     ],
 )
-def test_dataclasses_that_cannot_be_schemas(hint, default, why):
+def test_unsupported_dataclasses_are_rejected(hint, default, why):
     model = dataclass(type("Model", (), {"__annotations__": {"x": hint}, "x": default}))
     with pytest.raises(SchemaError, match=why):
         Schema.from_model(model)

@@ -1,4 +1,4 @@
-"""Equality outside the core is the core's: the same cases are put to compare-and-swap."""
+"""Equality in the Python layer agrees with the core's, as used by compare-and-swap."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ PAIRS = [
 
 
 @pytest.mark.parametrize(("a", "b", "equal"), PAIRS, ids=repr)
-def test_equal(a, b, equal):
+def test_equality_agrees_with_compare_and_swap(a, b, equal):
     assert values_equal(a, b) is equal
     assert values_equal(b, a) is equal
     with velocity.open() as db:
@@ -47,7 +47,7 @@ def test_equal(a, b, equal):
         assert jobs.compare_and_swap("p", {"v": b}, {}).success is equal
 
 
-def test_fields():
+def test_fields_match():
     assert fields_match({"a": 1, "b": 2}, {"a": 1})
     assert fields_match({"a": 1}, {"missing": None})
     assert not fields_match({"a": 1}, {"a": None})

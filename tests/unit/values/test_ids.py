@@ -1,4 +1,4 @@
-"""Made ids: their form, their order, and that threads and forks do not make the same."""
+"""Generated ids: their format, their order, and uniqueness across threads and forks."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from velocity.py.values import ids
 DIGITS = set("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
 
 
-def test_form_and_order():
+def test_format_and_order():
     made = [ids.new_id() for _ in range(5000)]
     assert made == sorted(made)
     assert len(set(made)) == len(made)
     assert all(len(id) == 26 and set(id) <= DIGITS for id in made)
 
 
-def test_the_time_is_in_front():
+def test_id_starts_with_the_timestamp():
     before = time.time_ns() // 1_000_000
     id = ids.new_id()
     after = time.time_ns() // 1_000_000
@@ -33,14 +33,14 @@ def test_encoding_keeps_order():
     assert ids.encode((1 << 128) - 1) == "7" + "Z" * 25
 
 
-def test_a_clock_that_stands_or_goes_back(monkeypatch):
+def test_ids_increase_when_the_clock_stops_or_rewinds(monkeypatch):
     first = ids.new_id()
     monkeypatch.setattr(time, "time_ns", lambda: 0)
     made = [first, *(ids.new_id() for _ in range(1000))]
     assert made == sorted(set(made))
 
 
-def test_threads_make_different_ids():
+def test_threads_generate_unique_ids():
     made = [[] for _ in range(4)]
 
     def work(own):
@@ -55,7 +55,7 @@ def test_threads_make_different_ids():
     assert all(own == sorted(own) for own in made)
 
 
-def test_after_a_fork_the_child_goes_its_own_way(monkeypatch):
+def test_forked_child_generates_different_ids(monkeypatch):
     monkeypatch.setattr(time, "time_ns", lambda: 0)
     monkeypatch.setattr(ids, "_last", ids._last)
     ids.new_id()

@@ -1,4 +1,4 @@
-"""A reader of the change feed leaves out the batches that it is told to pass, and no others."""
+"""A feed reader omits exactly the batches in its `skipped` set."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from velocity._core.engine import ChangeReader
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_passed_batches_are_left_out(tmp_path, small_segments, seed):
-    """Batches are shorter and longer than what is read at once, and lie in many segments."""
+def test_skipped_batches_are_omitted(tmp_path, small_segments, seed):
+    """Batches are both shorter and longer than one read, and span many segments."""
     chance, skipped, expected, seen = random.Random(seed), set(), [], []
     with velocity.open(str(tmp_path), storage_mode="persistent") as db:
         jobs, others = db.create_collection("jobs"), db.create_collection("others")
