@@ -52,8 +52,7 @@ def open(
         evict: At `max_memory`, evict the least used documents instead of rejecting writes.
             Requires an in-memory database.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.
-        flush_interval: The maximum number of seconds of writes that a crash can lose in the
-            `memory-first` and `hybrid` modes.
+        flush_interval: Seconds of writes that a crash can lose, in `memory-first` and `hybrid`.
         replication_factor: The number of replicas in a cluster.
         quorum_size: The size of a quorum in a cluster. None means a majority.
         cluster: The settings that make this process a node of a cluster.
@@ -62,8 +61,7 @@ def open(
         read_only: Open the database for reading only, even while another process writes to it.
         share: Allow concurrent access by other processes that also pass `share=True`.
         timeout: Seconds that a call waits for another process, with `share` or in a cluster.
-        default: A function that converts an unsupported value to a supported one, as in
-            `json.dumps`.
+        default: A function that converts unsupported values to supported ones, as in `json.dumps`.
         tracing: Emit an OpenTelemetry span for each call.
         slow_query: Log queries that take at least this many seconds, and keep them for
             `slow_queries`. None disables the slow query log.

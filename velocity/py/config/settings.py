@@ -267,7 +267,8 @@ class Config:
     ) -> None:
         if unknown:
             name = next(iter(unknown))
-            hint = did_you_mean(name, (field.name for field in fields(self)))
+            known = [field.name for field in fields(self)]
+            hint = did_you_mean(name, known) or f": expected one of {', '.join(known)}"
             raise ConfigError(f"unknown setting {name!r:.80}{hint}")
         if default is not None and not callable(default):
             _reject("default", default, "a callable or None")

@@ -9,7 +9,7 @@ from velocity._core.suggestions import did_you_mean
 LISTED_MAX = 13  # a longer list of valid names would bury the message
 
 
-def unknown_name(what: str, name: object, known: Collection[str]) -> str:
-    """Return a message that lists the valid names, if they are few, and suggests the nearest."""
-    expected = f": expected one of {', '.join(known)}" if len(known) <= LISTED_MAX else ""
+def unknown_name(what: str, name: object, known: Collection[str], limit: int = LISTED_MAX) -> str:
+    """Return a message that lists the valid names, if at most `limit`, and suggests one."""
+    expected = f": expected one of {', '.join(known)}" if len(known) <= limit else ""
     return f"unknown {what} {name!r:.80}{expected}{did_you_mean(name, known)}"

@@ -129,7 +129,7 @@ def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
             f"an update cannot mix operators and plain fields, got the field {operator!r}"
         )
     if operator not in _OPERATORS:
-        raise QueryError(unknown_name("update operator", operator, _OPERATORS))
+        raise QueryError(unknown_name("update operator", operator, _OPERATORS, len(_OPERATORS)))
     if not isinstance(paths, Mapping):
         raise QueryError(f"{operator} requires a dict of paths and values, got {kind_of(paths)}")
     for path in paths:
