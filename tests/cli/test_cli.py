@@ -380,7 +380,8 @@ def test_every_command_has_help_and_is_in_the_docs(command, run):
     assert f"| `{command}" in page
     row = next(line for line in page.splitlines() if line.startswith(f"| `{command}"))
     for option in re.findall(r"^  (?:-\w[\w ]*, )?(--[\w-]+)", out, re.MULTILINE):
-        if option not in ("--help", "--data-dir", "--storage-mode", "--ttl"):
+        # --every is an alias of --interval, and the manual documents only current names.
+        if option not in ("--help", "--data-dir", "--storage-mode", "--ttl", "--every"):
             known = option in row or option in page or option.replace("--output", "-o") in page
             assert known, option
 

@@ -278,7 +278,7 @@ def test_truncated_nanoseconds_are_reported(rows):
     kind, second = pa.timestamp("ns", "UTC"), dt.datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
     data = parquet_of(id=[1], fine=pa.array([10**9 + 1], kind), whole=pa.array([10**9], kind))
     message = "column 'fine' has nanoseconds, which are truncated to microseconds"
-    assert rows(data, message=message) == [{"id": 1, "fine": second, "integers": second}]
+    assert rows(data, message=message) == [{"id": 1, "fine": second, "whole": second}]
 
 
 def test_pandas_periods_are_reported(rows):

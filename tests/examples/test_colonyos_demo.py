@@ -19,7 +19,7 @@ colony: Colony(colonyid='ID', name='demo')
 waiting: 'wait', priority 1, python
 executor: 'worker'
 assigned: state 1 (RUNNING), to this executor: True
-second assignment rejected: process 'ID' is already assigned to 'ID'
+second assignment rejected: process 'ID' is already assigned to executor 'ID'
 finished: state 2 (SUCCESS)
 waiting processes: 4
 successful processes: 1

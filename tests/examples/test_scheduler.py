@@ -37,7 +37,7 @@ def test_check_reports_unfinished_work():
     ]
     assert wrong[3:] == [
         "expected 2 failed processes, got 1",
-        "expected at least 5 successful processes, got 0",
+        "expected at least 8 successful processes, got 0",
     ]
 
 

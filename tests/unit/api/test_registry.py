@@ -160,7 +160,10 @@ def test_a_provider_that_fails_to_load(scheme, install, source, reason):
         ([f"velocity://localhost:1/?password={PASSWORD}"], "must not have credentials"),
         ([f"my_db://ada:{PASSWORD}@localhost"], "unknown URL scheme 'my_db'"),
         ([f" velocity://ada:{PASSWORD}@localhost"], "unknown URL scheme ' velocity'"),
-        (["localhost:1", f"velocity://ada:{PASSWORD}@localhost:1"], "one URL, got 2"),
+        (
+            ["localhost:1", f"velocity://ada:{PASSWORD}@localhost:1"],
+            "a URL must be the only address, got 2",
+        ),
     ],
 )
 def test_errors_do_not_show_a_password(addresses, reason):

@@ -132,7 +132,7 @@ def test_a_violation_behind_the_scan_rejects_the_new_definition(connect, change,
     items, other = connect(), connect()
     items.put("m", {"n": 1})
     items.backend.after_page.append(lambda: other.put("a", wrong))
-    with pytest.raises(SchemaError, match="'a': field|document a"):
+    with pytest.raises(SchemaError, match="'a': field|document 'a'"):
         change(items)
     assert other["a"].fields == wrong
     assert other.indexes == []

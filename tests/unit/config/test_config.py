@@ -36,7 +36,7 @@ INVALID = [
     ({"cluster": {"node_id": "n1"}}, "cluster:.*missing .* 'listen'"),
     ({"cache_siz": 5}, "unknown setting 'cache_siz'. Did you mean 'cache_size'"),
     ({"self": 5}, "unknown setting 'self'"),
-    ({"zzz": 5}, "unknown setting 'zzz'"),
+    ({"zzz": 5}, "unknown setting 'zzz': expected one of data_dir, storage_mode"),
     ({"flush_interval": 1e300}, "flush_interval"),
     ({"cache_size": 1e300}, "cache_size"),
 ]

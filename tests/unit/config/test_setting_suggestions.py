@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import fields
+
 import pytest
 
 from velocity import Config, ConfigError
 
+SETTINGS = ", ".join(field.name for field in fields(Config))
 NODE = {"node_id": "n1", "listen": "127.0.0.1:7101"}
 
 
@@ -13,7 +16,7 @@ NODE = {"node_id": "n1", "listen": "127.0.0.1:7101"}
     ("settings", "message"),
     [
         ({"cache_siz": 5}, "unknown setting 'cache_siz'. Did you mean 'cache_size'?"),
-        ({"zzz": 5}, "unknown setting 'zzz'"),
+        ({"zzz": 5}, f"unknown setting 'zzz': expected one of {SETTINGS}"),
         (
             {"storage_mode": "memory_first"},
             "invalid storage_mode 'memory_first': expected one of 'memory-only', 'memory-first', "

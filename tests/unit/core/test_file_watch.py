@@ -52,7 +52,7 @@ def test_observer_receives_the_error_of_a_failed_call(seen, tmp_path):
 
 def test_invalid_faults_are_rejected():
     for wrong in (("none", 0, 1), ("open", -1, 1), ("open", 0, 0), ("open", 0, 1, False, True)):
-        with pytest.raises(ValueError, match="no such fault"):
+        with pytest.raises(ValueError, match="invalid fault"):
             engine.fault_set(*wrong)
 
 
@@ -63,7 +63,7 @@ def test_small_segments(small_segments, tmp_path):
         users.put_many((f"v{n}", {"data": bytes(9000)}) for n in range(1))
         assert db.stats().segments == 2
     for wrong in (1, 16383, (1 << 30) + 1):
-        with pytest.raises(ValueError, match="cannot have"):
+        with pytest.raises(ValueError, match=f"invalid segment size {wrong}"):
             engine.segment_size_set(wrong)
 
 

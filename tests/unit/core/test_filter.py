@@ -120,13 +120,13 @@ INVALID = [
     ({"age": {"$foo": 1}}, r"unknown query operator '\$foo' on field 'age'"),
     (
         {"age": {"$gt": 1, "b": 2}},
-        r"field 'age': cannot mix operators and field names in one dict \(\$gt, b\)",
+        r"age: cannot mix operators and field names in one dict \(\$gt, b\)",
     ),
-    ({"a..b": 1}, r"field 'a\.\.b': a field path must be"),
-    ({"": 1}, "field '': a field path must be"),
+    ({"a..b": 1}, r"a\.\.b: a field path must be"),
+    ({"": 1}, "'': a field path must be"),
     ({"\ud800": 1}, "lone surrogate"),
     ({"age": {"$gte": 2**63}}, r"\$gte on field 'age': integers must be"),
-    ({"age": range(3)}, "field 'age': unsupported type range"),
+    ({"age": range(3)}, "age: unsupported type range"),
     ({"age": {"$in": 3}}, r"\$in on field 'age' requires a list, got int"),
     (
         {"age": {"$in": [1, range(3)]}},

@@ -116,7 +116,7 @@ INVALID = {
         {"$set": {"n.x": 1}},
         r"\$set 'n.x': cannot access field 'x' in a value of type int",
     ),
-    "into null": ({"$set": {"z.x": 1}}, "null"),
+    "into null": ({"$set": {"z.x": 1}}, "in a value of type None"),
     "into a list by name": ({"$set": {"l.x": 1}}, "in a list. Use a position"),
     "far past a list": (
         {"$set": {"l.9999999": 1}},
@@ -163,7 +163,7 @@ INVALID = {
     ),
     "pull from a scalar": ({"$pull": {"s": 1}}, "must be a list, got str"),
     "pull by nonsense": ({"$pull": {"l": {"$foo": 1}}}, r"\$pull 'l': .*\$foo"),
-    "pop from a scalar": ({"$pop": {"z": 1}}, "must be a list, got null"),
+    "pop from a scalar": ({"$pop": {"z": 1}}, "must be a list, got None"),
     "pop two": ({"$pop": {"l": 2}}, r"\$pop 'l': expected 1 .* or -1"),
     "pop true": ({"$pop": {"l": True}}, "got True"),
     "current date": ({"$currentDate": {"n": False}}, r"\$currentDate 'n': expected True or"),
