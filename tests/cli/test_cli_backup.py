@@ -41,8 +41,8 @@ def test_backup_and_restore(filled, tmp_path):
     assert code == 0 and out.startswith("mon: 1,000 documents, ")
     assert filled("put", "users", "new", "{}", "-d", "data")[0] == 0
     code, out, _ = filled("backup", "tue", "--since", "mon", "-d", "data")
-    assert code == 0 and out.startswith("tue: 1 changes, ")
-    assert filled("verify", "-d", "tue") == (0, "ok: 1 records read\n", "")
+    assert code == 0 and out.startswith("tue: 1 change, ")
+    assert filled("verify", "-d", "tue") == (0, "ok: 1 record read\n", "")
     assert filled("restore", "mon", "tue", "-d", "again") == (0, "again: 1,001 documents\n", "")
     assert json.loads(filled("get", "users", "u7", "-d", "again")[1]) == {"n": 7}
     code, _, err = filled("restore", "mon", "-d", "again")

@@ -26,12 +26,9 @@ MODULES = ("velocity", "velocity.aio", "velocity.backend", "velocity.colonyos")
 # Classes that are not exported, but that public methods return.
 RETURNED = (
     "velocity.py.aio.cluster.AsyncCluster",
-    "velocity.py.aio.typed.AsyncTypedCollection",
     "velocity.py.api.cluster.Cluster",
     "velocity.py.api.memoize.CacheInfo",
     "velocity.py.api.memoize.Memoized",
-    "velocity.py.api.typed.TypedCollection",
-    "velocity.py.api.typed.TypedResult",
     "velocity.py.monitoring.metrics.Metrics",
     "velocity.py.server.serving.Server",
 )

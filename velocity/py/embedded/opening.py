@@ -16,6 +16,7 @@ import time
 import weakref
 from collections import deque
 from dataclasses import fields
+from enum import Enum
 from typing import Any
 
 from velocity._core.engine import (
@@ -238,7 +239,7 @@ def _check_same_settings(current: Config, requested: Config) -> None:
     """
     defaults = Config(requested.data_dir) if requested.read_only else None
     other = [
-        f"{name}={getattr(current, name)!r} (requested {getattr(requested, name)!r})"
+        f"{name}={_shown(current, name)} (requested {_shown(requested, name)})"
         for name in (field.name for field in fields(Config))
         if name not in PER_HANDLE
         and getattr(current, name) != getattr(requested, name)
@@ -250,6 +251,12 @@ def _check_same_settings(current: Config, requested: Config) -> None:
             "the same settings, or close it first",
             os.getpid(),
         )
+
+
+def _shown(config: Config, name: str) -> str:
+    """Return a setting's value as a caller would write it."""
+    value = getattr(config, name)
+    return repr(value.value if isinstance(value, Enum) else value)
 
 
 def _open_waiting(config: Config, entry: _Directory) -> OpenEngine:

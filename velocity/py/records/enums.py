@@ -46,9 +46,10 @@ class Consistency(str, Enum):
     Attributes:
         LOCAL: The collection is not replicated. A read uses the node's own copy.
         EVENTUAL: Writes are replicated in the background, and the last write wins.
-        QUORUM: Like `STRONG`, but `quorum_size` can make a write wait for more than a majority.
-        STRONG: A write returns when a majority of the nodes has it on disk, and a read on any node
-            sees all acknowledged writes.
+        QUORUM: A write returns when a majority of the nodes (or `quorum_size`) has it on disk, and
+            a read on any node sees all acknowledged writes.
+        STRONG: Like `QUORUM` with a majority, and reads of different documents are also consistent
+            with each other.
     """
 
     LOCAL = "local"

@@ -7,10 +7,10 @@ from typing import Any
 
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
-from velocity.py.cli.admin.maintenance import human_size
 from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
 
 
@@ -65,7 +65,7 @@ def run_backup(options: argparse.Namespace) -> int:
     print_result(
         options,
         {"file": options.file, unit: report.changes, "size": report.size},
-        f"{options.file}: {report.changes:,} {unit}, {human_size(report.size)}",
+        f"{options.file}: {counted(report.changes, unit)}, {human_size(report.size)}",
     )
     return 0
 
@@ -75,7 +75,7 @@ def run_restore(options: argparse.Namespace) -> int:
     progress = Progress("restore")
     documents = restore(options.file, path, progress=progress.show)
     progress.end(documents)
-    print_result(options, {"documents": documents}, f"{path}: {documents:,} documents")
+    print_result(options, {"documents": documents}, f"{path}: {counted(documents, 'documents')}")
     return 0
 
 
@@ -84,5 +84,7 @@ def run_repair(options: argparse.Namespace) -> int:
     report = repair(options.source, options.target, progress=progress.show)
     progress.end(report.documents)
     lost = [f"lost: {each}" for each in report.lost]
-    print_result(options, vars(report), *lost, f"{options.target}: {report.documents:,} documents")
+    print_result(
+        options, vars(report), *lost, f"{options.target}: {counted(report.documents, 'documents')}"
+    )
     return 0 if report.ok else 1

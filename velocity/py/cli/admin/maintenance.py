@@ -12,6 +12,7 @@ from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.verify import verify
 from velocity.py.cli.common.database import check_exists, open_database
 from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
 from velocity.py.runtime.aliases import without_aliases
 
@@ -101,15 +102,6 @@ def run_verify(options: argparse.Namespace) -> int:
     path = data_dir(options)
     check_exists(path, "")
     report = verify(path)
-    found = f"{'ok' if report.ok else 'problems found'}: {report.records:,} records read"
+    found = f"{'ok' if report.ok else 'problems found'}: {counted(report.records, 'records')} read"
     print_result(options, vars(report), *report.errors, found)
     return 0 if report.ok else 1
-
-
-def human_size(size: float) -> str:
-    """Format a number of bytes with a binary unit, such as "1.5 MiB"."""
-    units = ["B", "KiB", "MiB", "GiB", "TiB"]
-    while abs(size) >= 1024 and len(units) > 1:
-        size /= 1024
-        units.pop(0)
-    return f"{size:,.{int(units[0] != 'B')}f} {units[0]}"

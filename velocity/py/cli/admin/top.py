@@ -12,9 +12,9 @@ from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import unsupported
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.storage.backend import StorageBackend
-from velocity.py.cli.admin.maintenance import human_size
 from velocity.py.cli.common.database import open_database, through_owner
 from velocity.py.cli.common.json_text import dump_json
+from velocity.py.cli.common.numbers import human_size
 from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.embedded.call_stats import quantile

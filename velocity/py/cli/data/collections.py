@@ -10,6 +10,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json
+from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
 
@@ -77,7 +78,7 @@ def run_drop(options: argparse.Namespace) -> int:
     with open_database(options) as db:
         documents = len(collection_of(db, options.collection))
         if not options.yes:
-            _confirm(f"drop {options.collection!r} with {documents:,} documents?")
+            _confirm(f"drop {options.collection!r} with {counted(documents, 'documents')}?")
         db.drop_collection(options.collection)
     return 0
 

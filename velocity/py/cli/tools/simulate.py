@@ -9,6 +9,7 @@ from typing import Any
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_json, check_minimum
 
 SHOWN = ("reads", "leaders", "crashes", "snapshots", "member changes")
@@ -67,11 +68,11 @@ def run(options: argparse.Namespace) -> int:
     progress.end(options.schedules)
     total["reads"] = sum(count for name, count in total.items() if name.endswith(" reads"))
     counts = {name: total[name] for name in (writes, *SHOWN)}
-    seen = ", ".join(f"{count:,} {name}" for name, count in counts.items())
+    seen = ", ".join(counted(count, name) for name, count in counts.items())
     print_result(
         options,
         {"schedules": options.schedules, "nodes": options.nodes, "broken": broken, **counts},
-        f"{options.schedules} schedules of {options.nodes} nodes: {seen}",
+        f"{counted(options.schedules, 'schedules')} of {options.nodes} nodes: {seen}",
         f"schedules that violated an invariant: {broken}" if broken else "no invariant violations",
     )
     return int(broken > 0)
