@@ -261,7 +261,7 @@ BAD_INPUT = {
     "no value": (["scan", "c", "--limit", "--json"], "--limit: expected one argument"),
     "non-loopback address": (
         ["serve", "-d", "d", "--listen", "0.0.0.0:1"],
-        "requires --tls-ca, --tls-cert and --tls-key. --insecure",
+        "requires TLS. Pass --tls-ca, --tls-cert and --tls-key, or --insecure",
     ),
     "bad mode": (["stats", "--storage-mode", "memory-only"], "memory-only"),
     "no such file": (["import", "nowhere.jsonl"], "nowhere.jsonl: No such file"),

@@ -49,7 +49,7 @@ def test_peer_of_another_cluster_is_reported(tmp_path):
                 "n1: node 'n2' is not a member of the cluster of node 'n1'. Start it with a join address",
             )
         with start(tmp_path / "n3", "n3", f"127.0.0.1:{port}", peers={"n2": one}) as three:
-            wait_for(three, "n2: the address of node 'n2' belongs to node 'n1'")
+            wait_for(three, "n2: expected node 'n2' at this address, but found node 'n1'")
 
 
 def test_join_address_of_another_cluster_is_rejected(tmp_path):

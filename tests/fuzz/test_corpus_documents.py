@@ -94,7 +94,7 @@ def columns(log, input):
         with suppress(*REFUSED):
             data.to_arrow(paths or None)
         with suppress(*REFUSED):
-            assert data._columns(None)[0].objects().sort() == list(data).sort()
+            assert sorted(data._columns(None)[0].objects()) == sorted(data)
         return len(documents) == len(bodies)
 
 

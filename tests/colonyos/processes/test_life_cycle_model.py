@@ -1,6 +1,6 @@
 """Model-based test of the process life cycle: random operations, in memory and across reopens.
 
-The model implements section 6 of ColonyOS's rules and has its own clock.
+The model implements ColonyOS's rules for process states, and has its own clock.
 """
 
 from __future__ import annotations

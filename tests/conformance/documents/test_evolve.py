@@ -79,11 +79,7 @@ def test_evolve_fails_and_lists_invalid_documents(people, bad, new, why):
     )
     assert why in text
     if "age" in bad:
-        assert (
-            sorted(part.split("'")[1] for part in text.split("changed: ")[1].split("; '"))
-            or "p007" in text
-        )
-        assert "'p007'" in "'" + text and "p123" in text
+        assert "'p007'" in text and "'p123'" in text
     else:
         assert text.count(why) == 5  # the first few
     assert contents(people) == before and people.schema == OLD

@@ -214,7 +214,7 @@ def test_pydantic_models_and_msgspec_structs_are_stored_as_dicts(users):
 )
 def test_missing_value_marker_is_rejected_with_a_remedy(users, nothing):
     with pytest.raises(
-        SchemaError, match=r"deep\.list\[1\]: the missing value .* is not supported. Use None"
+        SchemaError, match=r"deep\.list\[1\]: .* is not supported. Use None for a missing value"
     ):
         users.put("a", {"deep": {"list": [1, nothing]}})
     with pytest.raises(QueryError, match="is not supported. Use None"):

@@ -82,14 +82,14 @@ def test_forked_child_cannot_use_an_in_memory_database():
 def test_data_dir_that_is_a_file(tmp_path, durable_mode):
     path = tmp_path / "file"
     path.write_text("precious")
-    with pytest.raises((StorageError, ConfigError), match="file"):
+    with pytest.raises((StorageError, ConfigError), match="(?i)not a directory"):
         velocity.open(path, storage_mode=durable_mode)
     assert path.read_text() == "precious"
 
 
 def test_data_dir_below_a_file(tmp_path, durable_mode):
     (tmp_path / "file").write_text("precious")
-    with pytest.raises((StorageError, ConfigError), match="file"):
+    with pytest.raises((StorageError, ConfigError), match="(?i)not a directory"):
         velocity.open(tmp_path / "file" / "data", storage_mode=durable_mode)
 
 

@@ -80,8 +80,8 @@ vel_status sessions_begin(const vel_directory *in, uint64_t seq, uint64_t addres
     session_position start = {.seq = seq, .address = address};
     vel_status status = list_load(&l, in, error);
     if (l.corrupt)
-        vel_report(REPORT_WARNING, l.path, "the file is corrupt and is replaced. The next backup "
-                   "will be a full one");
+        vel_report(REPORT_WARNING, l.path, "the file is corrupt and will be recreated. The next "
+                   "backup will be a full one");
     if (!status) status = random_bytes(&start.id, sizeof start.id, error);
     start.id |= SESSION_MARK;
     if (!status) status = list_append(&l, &start, sizeof start);

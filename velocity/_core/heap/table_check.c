@@ -47,7 +47,7 @@ vel_status table_check(const vel_table *t, const char **why) {
     for (uint64_t at = 0; at < directory_size(d);) {
         const table_leaf *leaf =
             (const table_leaf *)(const void *)slab_at(t->slab, entries[at].leaf);
-        CHECK(leaf->depth <= d->depth, "a leaf is deeper than the directory");
+        CHECK(leaf->depth <= d->depth, "a hash table leaf has more hash bits than its directory");
         uint64_t range = (uint64_t)1 << (d->depth - leaf->depth);
         uint64_t entry = (uint64_t)(uintptr_t)leaf_slots(t, leaf) | leaf->log2;
         CHECK(at % range == 0, "a leaf's range is not aligned");

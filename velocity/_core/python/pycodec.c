@@ -85,7 +85,7 @@ static int reject(const encoder *e, const char *format, ...) {
 
 static int reject_type(const encoder *e, PyObject *value) {
     if (pytime_is_missing(value))
-        return reject(e, "the missing value %S is not supported. Use None", value);
+        return reject(e, "%R is not supported. Use None for a missing value", value);
     if (pytime_check(value))
         return reject(e, "naive datetimes are not supported. Use datetime.now(timezone.utc) or set "
                          "tzinfo");

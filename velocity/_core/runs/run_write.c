@@ -73,7 +73,7 @@ vel_status run_open_listed(const vel_directory *in, const run_info *info, vel_ru
     if (!status && (got < sizeof header || memcmp(header, expected, sizeof header) ||
                     size != (uint64_t)info->pages * RUN_PAGE_SIZE))
         status = vel_fail(error, VEL_E_CORRUPT, 0, r->path, 0,
-                          "the index file does not match the run manifest");
+                          "the index file does not match RUNS (the list of index files)");
     r->synced = true;
     if (status) run_release(r);
     else *out = r;

@@ -1062,7 +1062,7 @@ class Collection(MutableMapping[str, Any]):
             return
         kind, weaker = ("write to", "") if write else ("read from", " or weaker")
         raise ConsistencyError(
-            f"the consistency level of a {kind} collection {self.name!r} must be "
+            f"a {kind} collection {self.name!r} requires consistency "
             f"{self.consistency.value!r}{weaker}, got {requested.value!r}"
         )
 

@@ -42,8 +42,8 @@ class Address(NamedTuple):
         """Raise ConfigError for a non-loopback address without TLS, unless `insecure` is set."""
         if not (self.is_local or tls or insecure):
             raise ConfigError(
-                f"{self.text} is not a loopback address and requires tls=TLSConfig(...). "
-                "insecure=True disables encryption and authentication"
+                f"{self.text} is not a loopback address and requires TLS. Pass "
+                "tls=TLSConfig(...), or insecure=True to disable encryption and authentication"
             )
 
     @property

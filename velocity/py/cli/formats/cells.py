@@ -199,8 +199,8 @@ class Column:
             line, cell = three
             raise InputError(
                 f"line {line}: {cell} in column {self.name!r} is ambiguous: it may have a decimal "
-                "mark or a thousands separator. Specify the decimal mark with --decimal , or "
-                "--decimal ."
+                "mark or a thousands separator. Specify the decimal mark with --decimal ',' or "
+                "--decimal '.'"
             )
         if (mark == "," and point) or (mark == "." and comma):
             return None

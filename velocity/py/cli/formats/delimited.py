@@ -191,8 +191,8 @@ def _separator(sample: str) -> str:
         raise InputError(f"the delimiter may be {choices}. Specify it with --separator")
     if not likely and _is_aligned(sample):
         raise InputError(
-            "the columns may be separated by spaces. Use --separator ' ' if so, or --separator , "
-            "for a single column"
+            "the columns may be separated by spaces. If so, use --separator ' '. If the file has "
+            "one column, use --separator ','"
         )
     return likely[0] if likely else ","
 

@@ -86,8 +86,8 @@ class Peers:
         members, name = self._committed(), str(hello.get("from"))
         if hello.get("to") != self.name:
             raise PeerRejectedError(
-                f"the address of node {hello.get('to')!r} belongs to node {self.name!r}. Check "
-                f"the peer addresses of node {name!r}"
+                f"expected node {hello.get('to')!r} at this address, but found node {self.name!r}. "
+                f"Check the peer addresses of node {name!r}"
             )
         info = hello.get("about")
         if not isinstance(info, dict) or not isinstance(info.get("address"), str):

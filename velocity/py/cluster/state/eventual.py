@@ -82,8 +82,9 @@ class EventualCollection(DirectCollection):
     def _check_output(self, name: str) -> None:
         if name not in self._backend.numbers:  # only the log creates collections on all nodes
             raise ConsistencyError(
-                f"the output of eventual collection {self.name!r} must be an existing eventual "
-                f"collection, got {name!r}{did_you_mean(name, list(self._backend.numbers))}"
+                f"$out and $merge from eventual collection {self.name!r} must write to an "
+                f"existing eventual collection, got {name!r}"
+                f"{did_you_mean(name, list(self._backend.numbers))}"
             )
 
 

@@ -32,8 +32,8 @@ def check_path(operator: str, path: object) -> None:
         ):
             raise QueryError(
                 f"{operator} {path!r}: invalid path component {part!r}. Only $, $[] and "
-                "$[name] can start with '$', and only after a list field and not in $rename. "
-                "The name must be alphanumeric and start with a lowercase letter"
+                "$[name] can start with '$'. They must follow a list field, and $rename does not "
+                "accept them. The name must be alphanumeric and start with a lowercase letter"
             )
 
 
