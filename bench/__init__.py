@@ -1,1 +1,1 @@
-"""Benchmarks of VelocityDB beside what else a Python program could do; see README.md."""
+"""Benchmarks that compare VelocityDB with other stores. See README.md."""

@@ -1,8 +1,8 @@
-"""Another commit beside the working tree: `make bench ARGS="--against COMMIT"`.
+"""Compares the working tree with another commit: `make bench ARGS="--against COMMIT"`.
 
-The commit is checked out and built below build/against, once. Then a process of each version does
-the same reads and writes in turns, block by block, so that whatever else the machine does slows
-both. A ratio is taken within each round; the table has their medians.
+The commit is checked out and built once, under build/against. One process per version then runs the
+same operations in interleaved blocks, so other load on the machine affects both. The table shows
+the median of the per-round ratios.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ import sys
 import zipfile
 from pathlib import Path
 
-from bench.harness.command import ROOT, say
+from bench.harness.command import ROOT, progress
 
 BUILDS = ROOT / "build" / "against"
 BLOCK_S = 0.02
-SLOWER = 0.95  # a ratio below it is pointed out: what is above is noise
+SLOWER = 0.95  # a lower ratio is reported as a regression; a smaller difference is noise
 
 
 def git(*arguments: str) -> str:
@@ -32,12 +32,12 @@ def git(*arguments: str) -> str:
 
 
 def built(commit: str) -> Path:
-    """The directory that has `velocity` as it was at a commit, built as a release is."""
+    """Return a directory with a release build of the `velocity` package at a commit."""
     name = git("rev-parse", "--verify", f"{commit}^{{commit}}")
     tree, library = BUILDS / name, BUILDS / f"{name}.lib"
     if library.exists():
         return library
-    say(f"building {name[:12]} in {tree.relative_to(ROOT)}")
+    progress(f"building {name[:12]} in {tree.relative_to(ROOT)}")
     shutil.rmtree(tree, ignore_errors=True)
     tree.mkdir(parents=True)
     archive = subprocess.Popen(["git", "-C", ROOT, "archive", name], stdout=subprocess.PIPE)
@@ -55,8 +55,8 @@ def built(commit: str) -> Path:
     return library
 
 
-def of_the_wheel() -> Path:
-    """The same of the working tree: `make bench` has made its wheel, whatever is built in place."""
+def unpacked_wheel() -> Path:
+    """Unpack the wheel that `make bench` built. The in-place build may be a debug build."""
     (wheel,) = (ROOT / "dist").glob("*.whl")
     library = BUILDS / "tree.lib"
     shutil.rmtree(library, ignore_errors=True)
@@ -65,7 +65,7 @@ def of_the_wheel() -> Path:
 
 
 class Version:
-    """A process that does what it is told with one version."""
+    """A worker process that runs the operations on one version."""
 
     def __init__(self, library: Path) -> None:
         self._process = subprocess.Popen(
@@ -95,32 +95,35 @@ class Version:
 
 
 def compared(before: Version, now: Version, row: str, rounds: int) -> tuple[float, float, float]:
-    """Median ns before and now, and the median of the ratios, above 1 where it is quicker now."""
+    """Return the median ns of both versions, and the working tree's median speedup."""
     pairs = []
     for turn in range(rounds + 1):
         first, second = (before, now) if turn % 2 else (now, before)
         one, other = first.run(row), second.run(row)
         pairs.append((one, other) if turn % 2 else (other, one))
-    pairs = pairs[1:]  # the first has warmed the caches
+    pairs = pairs[1:]  # the first round is a warm-up
     ratio = statistics.median(old / new for old, new in pairs)
     old, new = (statistics.median(side) for side in zip(*pairs))
     return old, new, ratio
 
 
 def compare(commit: str, rounds: int, parts: str) -> str:
-    """The table, and what is slower. parts: only rows that have one of them in their names."""
-    before, now = Version(built(commit)), Version(of_the_wheel())
+    """Return the table and the regressions, for the rows whose name contains one of *parts*."""
+    before, now = Version(built(commit)), Version(unpacked_wheel())
     names = before.rows()
     assert names == now.rows()
     names = [name for name in names if any(part in name for part in parts.split(","))]
-    lines = [f"| µs | {commit} | now | times as fast |", "| --- | ---: | ---: | ---: |"]
+    lines = [
+        f"| CPU time in µs | {commit} | Working tree | Speedup |",
+        "| --- | ---: | ---: | ---: |",
+    ]
     slower = []
     for name in names:
         old, new, ratio = compared(before, now, name, rounds)
         lines.append(f"| {name} | {old / 1000:.2f} | {new / 1000:.2f} | {ratio:.2f} |")
-        say(lines[-1])
+        progress(lines[-1])
         if ratio < SLOWER:
             slower.append(name)
     before.end()
     now.end()
-    return "\n".join([*lines, "", f"Slower: {', '.join(slower) or 'nothing'}."])
+    return "\n".join([*lines, "", f"Slower: {', '.join(slower) or 'none'}."])

@@ -2,7 +2,7 @@
 
     python bench/against_worker.py LIBRARY     (started by bench/against.py, once per version)
 
-The worker prints "ready" and the names of the rows. It then answers each line "ROW SECONDS" with
+The worker prints "ready" and the names of the rows. It replies to each line "ROW SECONDS" with
 the CPU nanoseconds per operation of that row. It may use only features of the oldest version.
 """
 
@@ -98,7 +98,7 @@ def queries(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
         lambda n: few.find({"state": STATES[n % 4], "age": {"$ne": n % 60}}, limit=5).documents,
     )
     yield (
-        "claim after a refused list",
+        "claim after a rejected array",
         lambda n: queue.find_one_and_update({"state": "waiting"}, {"name": "w"}, sort="-priority"),
     )
 

@@ -1,7 +1,7 @@
 """Sizes and stores for the benchmarks that pytest runs.
 
 `pytest bench` measures with 100,000 documents, `pytest bench --benchmark-disable` only runs each
-once with 2,000. VELOCITY_BENCH_DOCUMENTS says otherwise.
+benchmark once with 2,000. VELOCITY_BENCH_DOCUMENTS overrides the number.
 """
 
 import os
@@ -48,9 +48,9 @@ def packed(document_count: int) -> baselines.Packed:
 
 
 class Loop:
-    """Hands a benchmark fresh arguments for each round, times only the call, checks the answer."""
+    """Builds new arguments for each round, times only the call, and verifies the result."""
 
-    STRETCH = 1_000
+    CHUNK = 1_000
 
     def __init__(self, benchmark: Any) -> None:
         self.benchmark = benchmark
@@ -59,10 +59,10 @@ class Loop:
         numbers: list[int] = []
 
         def setup() -> tuple[tuple[Any], dict[str, Any]]:
-            numbers[:] = case.access.take(self.STRETCH)
+            numbers[:] = case.access.take(self.CHUNK)
             return (case.prepare(numbers),), {}
 
-        self.benchmark.extra_info["documents per round"] = self.STRETCH
+        self.benchmark.extra_info["documents per round"] = self.CHUNK
         answer = self.benchmark.pedantic(case.run, setup=setup, rounds=50, warmup_rounds=2)
         assert answer == case.expect(numbers)
         assert case.check(numbers)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import velocity
 from bench.against import built
-from bench.harness.command import ROOT, data_folder, parser_for, say
+from bench.harness.command import ROOT, parser_for, progress, temporary_directory
 from bench.harness.data import pairs
 from bench.harness.tables import table
 
@@ -49,9 +49,10 @@ def instructions(
     parent: Path | None,
     all_threads: bool = False,
 ) -> list[float]:
-    """Per call of each kind, with the package in `library`. The run has a new working directory."""
+    """Return the instructions per call for the package in `library`, run in a new directory."""
     program = (
-        f"import sys; sys.path[:0] = [{str(library)!r}]; import velocity; sys.path[0] = {str(ROOT)!r}\n"
+        f"import sys; sys.path[:0] = [{str(library)!r}]; import velocity\n"
+        f"sys.path[0] = {str(ROOT)!r}\n"
         f"from bench.instructions import work; work({settings!r}, {count})"
     )
     command = [
@@ -62,7 +63,7 @@ def instructions(
         "--callgrind-out-file=counts",
     ]
     command += [] if all_threads else ["--separate-threads=yes"]
-    with data_folder(parent) as folder:
+    with temporary_directory(parent) as folder:
         environment = {**os.environ, "PYTHONHASHSEED": "0"}
         subprocess.run(
             [*command, sys.executable, "-c", program], cwd=folder, env=environment, check=True
@@ -76,7 +77,7 @@ def instructions(
 
 
 def compared(first: list[float], second: list[float]) -> list[list[str]]:
-    """A table row for each call."""
+    """Return a table row for each call."""
     return [
         [name, f"{one:,.0f}", f"{other:,.0f}", f"{other / one - 1:+.1%}"]
         for name, one, other in zip(CALLS, first, second)
@@ -94,16 +95,12 @@ def main(arguments: list[str] | None = None) -> None:
     )
     rows = []
     for mode, settings in {"memory-only": {}, "default mode": {"data_dir": "data"}}.items():
-        say(f"instructions: {mode}")
+        progress(f"instructions: {mode}")
         counts = [
             instructions(library, settings, options.count, options.dir) for library in (other, ROOT)
         ]
         rows += [[f"{name}, {mode}", *cells] for name, *cells in compared(*counts)]
-    print(
-        table(
-            ["instructions of a call and its loop", options.other, "working tree", "change"], rows
-        )
-    )
+    print(table(["Instructions per loop iteration", options.other, "Working tree", "Change"], rows))
 
 
 if __name__ == "__main__":

@@ -1,93 +1,147 @@
-"""Measures everything and prints the tables as markdown.
+"""Run the benchmarks and print the results as Markdown.
 
-    python -m bench.report [--quick] [--documents N] [--only ratios,peers,...]
+    python -m bench.report [--quick] [--documents N] [--only peers,queries,...]
                            [--write docs/operations/benchmarks.md] [--summary README.md]
     python -m bench.report --against COMMIT [--rounds N] [--rows put,claim]
 
-Progress goes to standard error, the tables to standard output. With --write they replace what
-stands between the markers `<!-- bench:start -->` and `<!-- bench:end -->` of that file; with
---summary three rows beside other stores do.
+Progress goes to standard error and the tables to standard output. page.py describes the marks
+that --write and --summary look for.
 """
 
 import argparse
 import json
+import os
+import shlex
 import sys
 import tempfile
 from pathlib import Path
 from typing import Any
 
-from bench import against
-from bench.harness import machine, tables
-from bench.peers.registry import LEFT_OUT, add_stores
-from bench.peers.table import peer_summary
+from bench import against, page
+from bench.harness import machine
+from bench.harness.command import add_directory, progress
+from bench.harness.section import Section
+from bench.peers.registry import add_stores
 from bench.sections import SECTIONS
 from bench.workloads.storage import space
 
-START, END = "<!-- bench:start -->", "<!-- bench:end -->"
-
-
-def find_block(path: Path) -> tuple[str, str]:
-    """What stands before and after the block; ValueError when the file has not one pair of markers.
-
-    Called before measuring, too: a wrong file should be told of at once.
-    """
-    whole = path.read_text()
-    if whole.count(START) != 1 or whole.count(END) != 1 or whole.index(START) > whole.index(END):
-        raise ValueError(f"{path} needs one {START} and after it one {END}")
-    before, rest = whole.split(START)
-    return before, rest.split(END)[1]
-
-
-def replace_block(path: Path, text: str) -> None:
-    before, after = find_block(path)
-    path.write_text(f"{before}{START}\n{text}\n{END}{after}")
-
-
 QUICK = {"documents": 100_000, "rounds": 6, "block_ms": 5, "load": 1_000_000, "quiet": 1}
+# The options that affect the figures, and therefore belong in the command below a table.
+PARAMETERS = ("documents", "load", "rounds", "block_ms", "quiet", "stores")
 
 
-def parse(arguments: list[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="bench.report", description=__doc__.split("\n")[0])
-    parser.add_argument("--documents", type=int, default=1_000_000, help="in each store")
-    parser.add_argument(
-        "--load", type=int, default=10_000_000, help="documents of the long loading"
+def make_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.report", description=__doc__.split("\n")[0]
     )
-    parser.add_argument("--rounds", type=int, default=25, help="blocks per case")
-    parser.add_argument("--block-ms", type=float, default=20, help="CPU time of one block")
-    parser.add_argument(
-        "--quiet", type=float, default=space.QUIET, help="seconds until files count as settled"
+    add = parser.add_argument
+    add(
+        "--only",
+        metavar="SECTION,...",
+        help=f"run only these sections: {', '.join(SECTIONS)} "
+        "(default: all, or with --write all that the page contains)",
     )
-    parser.add_argument("--dir", type=Path, help="for the data; default: the temporary directory")
+    add(
+        "--documents",
+        type=int,
+        default=1_000_000,
+        help="number of documents in each store (default: %(default)s)",
+    )
+    add(
+        "--load",
+        type=int,
+        default=10_000_000,
+        help="number of documents that the latency section loads (default: %(default)s)",
+    )
+    add(
+        "--rounds",
+        type=int,
+        default=25,
+        help="number of rounds; slow sections run a fraction of them (default: %(default)s)",
+    )
+    add(
+        "--block-ms",
+        type=float,
+        default=20,
+        help="duration of one timed block in ms; slow sections use a multiple "
+        "(default: %(default)s)",
+    )
+    add(
+        "--quiet",
+        type=float,
+        default=space.QUIET,
+        metavar="SECONDS",
+        help="time for which disk usage must be constant in the space section "
+        "(default: %(default)s)",
+    )
+    quick = " ".join(f"{flag_of(name)} {value}" for name, value in QUICK.items())
+    add("--quick", action="store_true", help=f"use smaller defaults: {quick}")
+    add_directory(parser)
     add_stores(parser)
-    parser.add_argument("--only", default=",".join(SECTIONS), help=f"some of {','.join(SECTIONS)}")
-    parser.add_argument("--write", type=Path, metavar="FILE", help="replace the block in FILE")
-    parser.add_argument(
-        "--summary", type=Path, metavar="FILE", help="likewise, with three rows beside other stores"
-    )
-    parser.add_argument("--json", type=Path, metavar="FILE", help="all samples as JSON")
-    parser.add_argument(
-        "--against", metavar="COMMIT", help="only compare reads and writes with that commit"
-    )
-    parser.add_argument(
+    add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
+    add("--summary", type=Path, metavar="FILE", help="update the headline table in this file")
+    add("--json", type=Path, metavar="FILE", help="write all samples to this file as JSON")
+    add("--against", metavar="COMMIT", help="compare the working tree with this commit instead")
+    add(
         "--rows",
         default="",
         metavar="TEXT,...",
-        help="of --against, those with a text in their name",
+        help="with --against, run only the rows whose name contains one of these strings",
     )
-    parser.add_argument("--quick", action="store_true", help=f"as {QUICK}, which others override")
-    if "--quick" in (sys.argv[1:] if arguments is None else arguments):
+    return parser
+
+
+def flag_of(name: str) -> str:
+    return f"--{name.replace('_', '-')}"
+
+
+def parse(arguments: list[str] | None) -> argparse.Namespace:
+    """Parse and validate the options, so that a mistake is reported before a long run."""
+    parser = make_parser()
+    if parser.parse_args(arguments).quick:
         parser.set_defaults(**QUICK)
     options = parser.parse_args(arguments)
-    options.only = options.only.split(",")
-    if unknown := set(options.only) - set(SECTIONS):
-        parser.error(f"--only: {', '.join(sorted(unknown))} is none of {', '.join(SECTIONS)}")
+    if options.documents < 1_000:
+        parser.error(f"--documents must be at least 1000, got {options.documents}")
+    if options.rounds < 2:
+        parser.error(f"--rounds must be at least 2, got {options.rounds}")
+    options.machine = machine.description(options.dir or Path(tempfile.gettempdir()))
+    try:
+        options.only = selected_sections(options)
+        if options.write:
+            page.check_update(options.write, options.only, options.machine)
+        if options.summary:
+            page.read_block(options.summary, page.SUMMARY)
+    except (OSError, ValueError) as error:
+        parser.error(str(error))
     if options.summary and "peers" not in options.only:
-        parser.error("--summary is made of the section peers: name it in --only")
-    if options.summary and "velocity" not in options.stores:
-        parser.error("--summary compares with velocity: name it in --stores")
-    if options.documents < 1_000 or options.rounds < 2:
-        parser.error("--documents must be at least 1000 and --rounds at least 2")
+        parser.error("--summary requires the section peers. Add it to --only")
+    if options.summary and "VelocityDB" not in options.stores:
+        parser.error("--summary requires the store VelocityDB. Add it to --stores")
     return options
+
+
+def selected_sections(options: argparse.Namespace) -> list[str]:
+    if options.only:
+        names = options.only.split(",")
+    else:
+        names = page.section_names(options.write) if options.write else list(SECTIONS)
+    for name in names:
+        if name not in SECTIONS:
+            raise ValueError(f"unknown section {name!r}: expected one of {', '.join(SECTIONS)}")
+    return names
+
+
+def footer(name: str, section: Section, options: argparse.Namespace) -> str:
+    """Return the command that reproduces a section, and the versions of the peers in it."""
+    defaults = make_parser().parse_args([])
+    words = ["--only", name]
+    for parameter in PARAMETERS:
+        value = getattr(options, parameter)
+        if value != getattr(defaults, parameter):
+            words += [flag_of(parameter), *map(str, value if isinstance(value, list) else [value])]
+    command = f'Command: `make bench ARGS="{shlex.join(words)}"`.'
+    return f"{command} Peers: {', '.join(section.peers)}." if section.peers else command
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -95,25 +149,23 @@ def main(arguments: list[str] | None = None) -> int:
     if options.against:
         print(against.compare(options.against, options.rounds, options.rows))
         return 0
-    # A bad file should be told of now, not after half an hour.
-    for file in filter(None, (options.write, options.summary)):
-        find_block(file)
-    described = machine.description(options.dir or Path(tempfile.gettempdir()), LEFT_OUT)
-    samples: dict[str, Any] = {"machine": described}
-    heading = tables.heading(described, options.documents, options.rounds, options.block_ms)
-    text = [heading]
-    for name, section in SECTIONS.items():
-        if name in options.only:
-            samples[name], table = section(options)
-            text.append(table)
-    report = "\n\n".join(text)
-    if options.json:
-        options.json.write_text(json.dumps(samples))
+    print(options.machine, flush=True)
+    samples: dict[str, Any] = {"machine": options.machine}
+    for name in options.only:
+        progress(f"{name}: starting at load average {os.getloadavg()[0]:.1f}")
+        section = SECTIONS[name](options)
+        text = f"{section.tables}\n\n{footer(name, section, options)}"
+        print("", "\n\n".join(filter(None, [text, section.details])), sep="\n", flush=True)
+        # Save after each section, so that a later failure does not lose it.
+        samples[name] = section.samples
+        if options.json:
+            options.json.write_text(json.dumps(samples))
+        if options.write:
+            page.write_section(options.write, name, text, section.chart)
+        if options.summary and name == "peers":
+            page.write_block(options.summary, page.SUMMARY, section.summary)
     if options.write:
-        replace_block(options.write, report)
-    if options.summary:
-        replace_block(options.summary, peer_summary(samples["peers"]))
-    print(report)
+        page.write_block(options.write, page.MACHINE, options.machine)
     return 0
 
 

@@ -1,196 +1,226 @@
-"""The sections of the report. Each runs its benchmark and formats its tables.
+"""The sections of the report. Each runs its benchmark and formats the results.
 
 The report's options set the size of every section. --rounds and --block-ms apply directly to the
-ratios, which use many short blocks. The other sections derive their values from them.
+sections with many short blocks. The other sections derive their values from them.
 """
 
 import argparse
-import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import asdict
-from itertools import chain
-from pathlib import Path
-from typing import Any
 
-import velocity
-from bench.colonyos.measure import measure as measure_colonyos
-from bench.colonyos.table import colonyos_tables
-from bench.harness import baselines, tables
-from bench.harness.command import say
-from bench.harness.rows import Stores
-from bench.harness.timing import measure
+from bench.colonyos import measure as colonyos_workload
+from bench.colonyos import table as colonyos_table
+from bench.harness.command import progress, temporary_directory
+from bench.harness.machine import package_versions, program_version
+from bench.harness.section import Section
+from bench.peers import table as peers_table
 from bench.peers.compare import compare
-from bench.peers.registry import variants_of
-from bench.peers.table import peer_tables
-from bench.peers.worker import load
-from bench.queries.measure import measure as measure_queries
-from bench.queries.table import query_tables
+from bench.peers.registry import peer_versions, variants_of
+from bench.queries import claims
+from bench.queries import measure as queries_workload
+from bench.queries import table as queries_table
+from bench.workloads.cache import libraries
+from bench.workloads.cluster import clusters
 from bench.workloads.columns import columns
-from bench.workloads.documents import embedded, latency, threads, ycsb
-from bench.workloads.documents.reads import read_rows
-from bench.workloads.documents.writes import write_rows
-from bench.workloads.processes import read_only
-from bench.workloads.storage import backups, commits, footprint, space
-from bench.workloads.storage.opening import measure_opening, opening_table
-
-# The measurements in a form that JSON can encode, and their tables in Markdown.
-Section = tuple[Any, str]
-
-
-class Loadable:
-    """Adapts a collection to the interface that `load` requires."""
-
-    def __init__(self, database: velocity.VelocityDB) -> None:
-        self.users = database.create_collection("users")
-        self.put_batch = self.users.put_many
-        self.flush = database.flush
-
-    def count(self) -> int:
-        return len(self.users)
-
-
-def measure_ratios(options: argparse.Namespace) -> Iterator[tables.Ratio]:
-    count = options.documents
-    with tempfile.TemporaryDirectory(dir=options.dir) as folder:
-        say(f"ratios: loading {count} documents four times")
-        databases = {
-            mode: velocity.open(f"{folder}/{mode}", storage_mode=mode)
-            for mode in ("memory-first", "persistent")
-        }
-        collections = {}
-        for mode, database in databases.items():
-            loadable = Loadable(database)
-            load(loadable, count)
-            collections[mode] = loadable.users
-        stores = Stores(
-            count, baselines.plain_documents(count), baselines.packed_documents(count), collections
-        )
-        for row in chain(read_rows(stores), write_rows(stores)):
-            say(f"ratios: {row.title} ({row.mode})")
-            samples = measure(row.cases, options.rounds, options.block_ms / 1e3)
-            yield tables.Ratio(row.title, row.mode, samples)
-        for database in databases.values():
-            database.close()
-
-
-def ratios(options: argparse.Namespace) -> Section:
-    measured = list(measure_ratios(options))
-    return [asdict(ratio) for ratio in measured], tables.ratio_table(measured)
+from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
+from bench.workloads.processes import read_only, served
+from bench.workloads.storage import backups, commits, footprint, opening, restart, space
 
 
 def peers(options: argparse.Namespace) -> Section:
-    rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
-    outcomes = compare(
-        variants_of(options.stores), options.documents, rounds, block_s, options.dir, say
+    count, rounds, block_s = options.documents, max(2, options.rounds // 3), options.block_ms / 1e3
+    outcomes = compare(variants_of(options.stores), count, rounds, block_s, options.dir, progress)
+    return Section(
+        {key: asdict(outcome) for key, outcome in outcomes.items()},
+        peers_table.latency_table(outcomes, count, rounds),
+        details=peers_table.details_table(outcomes, count),
+        peers=peer_versions(options.stores),
+        chart=peers_table.chart(outcomes),
+        summary=peers_table.summary(outcomes, count),
     )
-    text = peer_tables(outcomes, options.documents)
-    return {key: asdict(outcome) for key, outcome in outcomes.items()}, text
+
+
+def dict_ratios(options: argparse.Namespace) -> Section:
+    count, rounds = options.documents, options.rounds
+    results = ratios.measure(count, rounds, options.block_ms / 1e3, options.dir)
+    return Section(
+        [asdict(result) for result in results],
+        ratios.ratios_table(results, count, rounds),
+        details=ratios.details_table(results),
+        peers=package_versions("msgpack"),
+    )
 
 
 def ycsb_workloads(options: argparse.Namespace) -> Section:
     rounds, block_s = max(1, options.rounds // 5), options.block_ms / 100
     outcomes = ycsb.measure(
-        variants_of(options.stores), options.documents, rounds, block_s, options.dir, say
+        variants_of(options.stores), options.documents, rounds, block_s, options.dir, progress
     )
-    return {key: asdict(outcome) for key, outcome in outcomes.items()}, ycsb.tables(outcomes)
-
-
-def commit_throughput(options: argparse.Namespace) -> Section:
-    say("synchronous commits")
-    results = commits.measure(max(1, options.rounds // 3), options.block_ms / 40, options.dir)
-    return {key: asdict(each) for key, each in results.items()}, commits.commits_table(results)
-
-
-def thread_scaling(options: argparse.Namespace) -> Section:
-    say("two threads")
-    results = threads.measure(options.documents, max(1, options.rounds // 2), options.dir)
-    return {key: asdict(each) for key, each in results.items()}, threads.threads_table(results)
-
-
-def read_only_processes(options: argparse.Namespace) -> Section:
-    say("read-only processes")
-    rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
-    results = read_only.measure_readers(options.documents, rounds, block_s, options.dir)
-    return results, read_only.readers_table(results, options.documents)
-
-
-def full_backups(options: argparse.Namespace) -> Section:
-    say("backups")
-    results = backups.measure_backups(options.documents, max(2, options.rounds // 3), options.dir)
-    return results, backups.backups_table(results, options.documents)
-
-
-def tail_latency(options: argparse.Namespace) -> Section:
-    seconds = options.block_ms / 2
-    measured = latency.measure(options.load, options.documents, seconds, options.dir, say)
-    plain = {phase: {key: asdict(t) for key, t in rows.items()} for phase, rows in measured.items()}
-    return plain, latency.latency_tables(measured)
-
-
-def space_usage(options: argparse.Namespace) -> Section:
-    results = space.measure(options.documents, options.dir, say, options.quiet)
-    plain = results | {"files": [asdict(row) for row in results["files"]]}
-    return plain, space.space_tables(results)
-
-
-def base_footprint(options: argparse.Namespace) -> Section:
-    say("footprint")
-    results = footprint.measure(max(1, options.rounds), options.dir)
-    return results, footprint.footprint_table(results)
-
-
-def columnar_export(options: argparse.Namespace) -> Section:
-    rows = columns.measure(options.documents, max(2, options.rounds // 3))
-    plain = {row.title: {key: asdict(each) for key, each in row.samples.items()} for row in rows}
-    return plain, columns.columns_table(rows, options.documents)
-
-
-def opening_time(options: argparse.Namespace) -> Section:
-    results = measure_opening(
-        variants_of(options.stores),
-        options.documents,
-        max(1, options.rounds // 8),
-        options.dir,
-        say,
-    )
-    return results, opening_table(results)
+    samples = {key: asdict(outcome) for key, outcome in outcomes.items()}
+    return Section(samples, ycsb.tables(outcomes), peers=peer_versions(options.stores))
 
 
 def queries(options: argparse.Namespace) -> Section:
-    results = measure_queries(options.documents, options.rounds, options.block_ms, options.dir, say)
-    return asdict(results), query_tables(results)
+    results = queries_workload.measure(
+        options.documents, options.rounds, options.block_ms, options.dir, progress
+    )
+    return Section(
+        asdict(results),
+        queries_table.query_tables(results),
+        details=queries_table.details_tables(results),
+        peers=[*peer_versions(["SQLite"]), *package_versions("duckdb", "numpy", "pyarrow")],
+        chart=queries_table.chart(results),
+    )
+
+
+def job_claims(options: argparse.Namespace) -> Section:
+    results = claims.measure(options.documents, options.dir)
+    return Section(
+        [asdict(each) for each in results],
+        claims.claims_table(results, options.documents),
+        details=claims.details_table(results),
+    )
 
 
 def embedded_databases(options: argparse.Namespace) -> Section:
     rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
-    results = embedded.measure_embedded(options.documents, rounds, block_s, say)
-    plain = {
+    results = embedded.measure_embedded(options.documents, rounds, block_s, progress)
+    samples = {
         title: {name: asdict(each) for name, each in row.items()} for title, row in results.items()
     }
-    return plain, embedded.embedded_table(results, options.documents)
+    text = embedded.embedded_table(results, options.documents, rounds)
+    return Section(samples, text, peers=package_versions(*embedded.PEERS))
+
+
+def commit_throughput(options: argparse.Namespace) -> Section:
+    rounds = max(1, options.rounds // 3)
+    results = commits.measure(rounds, options.block_ms / 40, options.dir)
+    samples = {key: asdict(each) for key, each in results.items()}
+    return Section(samples, commits.commits_table(results, rounds))
+
+
+def thread_scaling(options: argparse.Namespace) -> Section:
+    results = threads.measure(options.documents, max(1, options.rounds // 2), options.dir)
+    samples = {key: asdict(each) for key, each in results.items()}
+    return Section(samples, threads.threads_table(results))
+
+
+def shared_and_served(options: argparse.Namespace) -> Section:
+    results = served.measure(max(1, options.rounds // 5), options.block_ms / 100, options.dir)
+    return Section(
+        asdict(results),
+        served.served_tables(results),
+        details=served.details_table(results),
+        peers=[*peer_versions(["Redis"]), *package_versions("hiredis")],
+        chart=served.chart(results),
+    )
+
+
+def read_only_processes(options: argparse.Namespace) -> Section:
+    rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
+    results = read_only.measure_readers(options.documents, rounds, block_s, options.dir)
+    text = read_only.readers_table(results, options.documents)
+    return Section(results, text, peers=peer_versions(["LMDB"]))
+
+
+def cluster(options: argparse.Namespace) -> Section:
+    rounds = max(1, options.rounds // 5)
+    results = clusters.measure(
+        rounds, options.block_ms / 40, options.documents, kills=2 * rounds, parent=options.dir
+    )
+    return Section(
+        asdict(results),
+        clusters.cluster_tables(results),
+        details=clusters.details_table(results),
+        peers=[program_version("etcd")],
+    )
+
+
+def full_backups(options: argparse.Namespace) -> Section:
+    results = backups.measure_backups(options.documents, max(2, options.rounds // 3), options.dir)
+    return Section(results, backups.backups_table(results, options.documents))
+
+
+def tail_latency(options: argparse.Namespace) -> Section:
+    seconds = options.block_ms / 2
+    results = latency.measure(options.load, options.documents, seconds, options.dir, progress)
+    samples = {
+        phase: {name: asdict(tail) for name, tail in tails.items()}
+        for phase, tails in results.items()
+    }
+    return Section(samples, latency.latency_tables(results))
+
+
+def space_usage(options: argparse.Namespace) -> Section:
+    results = space.measure(options.documents, options.dir, progress, options.quiet)
+    samples = results | {"files": [asdict(row) for row in results["files"]]}
+    return Section(samples, space.space_tables(results))
+
+
+def base_footprint(options: argparse.Namespace) -> Section:
+    results = footprint.measure(options.rounds, options.dir)
+    return Section(results, footprint.footprint_table(results))
+
+
+def opening_time(options: argparse.Namespace) -> Section:
+    variants, rounds = variants_of(options.stores), max(1, options.rounds // 8)
+    results = opening.measure_opening(variants, options.documents, rounds, options.dir, progress)
+    return Section(results, opening.opening_table(results), peers=peer_versions(options.stores))
+
+
+def restart_with_indexes(options: argparse.Namespace) -> Section:
+    kills, seconds = max(1, options.rounds // 5), options.block_ms * 0.15
+    results = restart.measure(options.stores, options.documents, kills, seconds, options.dir)
+    text = restart.restart_tables(results, options.documents, seconds)
+    compared = [name for name in restart.PEER_MODULES if name in options.stores]
+    return Section(results, text, peers=peer_versions(compared))
+
+
+def cache_libraries(options: argparse.Namespace) -> Section:
+    results = libraries.measure(rounds=options.rounds, block_s=options.block_ms / 1e3)
+    text = libraries.libraries_table(results)
+    return Section(asdict(results), text, peers=package_versions(*libraries.PEERS))
+
+
+def columnar_export(options: argparse.Namespace) -> Section:
+    rows = columns.measure(options.documents, max(2, options.rounds // 3))
+    samples = {row.title: {key: asdict(each) for key, each in row.samples.items()} for row in rows}
+    text = columns.columns_table(rows, options.documents)
+    return Section(samples, text, peers=package_versions(*columns.PEERS))
 
 
 def colonyos(options: argparse.Namespace) -> Section:
-    with tempfile.TemporaryDirectory(dir=options.dir) as folder:
+    with temporary_directory(options.dir) as folder:
         rounds = max(2, options.rounds // 4)
-        results = measure_colonyos(Path(folder), options.documents, rounds, say)
-    return asdict(results), colonyos_tables(results)
+        results = colonyos_workload.measure(folder, options.documents, rounds, progress)
+    return Section(
+        asdict(results),
+        colonyos_table.colonyos_table(results, rounds),
+        details=colonyos_table.lengths_table(results),
+        peers=[f"PostgreSQL {colonyos_workload.VERSION or 'not installed'}"]
+        + package_versions("psycopg"),
+    )
 
 
 SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
-    "ratios": ratios,
     "peers": peers,
+    "ratios": dict_ratios,
     "ycsb": ycsb_workloads,
     "queries": queries,
+    "claims": job_claims,
+    "embedded": embedded_databases,
     "commits": commit_throughput,
     "threads": thread_scaling,
+    "served": shared_and_served,
     "read-only": read_only_processes,
+    "cluster": cluster,
     "backups": full_backups,
     "latency": tail_latency,
     "space": space_usage,
     "footprint": base_footprint,
     "opening": opening_time,
+    "restart": restart_with_indexes,
+    "cache": cache_libraries,
     "columns": columnar_export,
-    "embedded": embedded_databases,
     "colonyos": colonyos,
 }

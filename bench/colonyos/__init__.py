@@ -1,1 +1,1 @@
-"""ColonyOSAdapter beside PostgreSQL with ColonyOS's own tables: adding, finding, assigning processes."""
+"""ColonyOSAdapter compared with PostgreSQL using ColonyOS's own schema and statements."""

@@ -16,7 +16,7 @@ def process_id(number: int) -> str:
 
 
 def process(number: int) -> Process:
-    """Return the process with this number. It is seeded by the number, so both sides get the same."""
+    """Return the process with this number. The number is its seed, so both sides get the same."""
     drawn = random.Random(number)
     spec = FunctionSpec(
         nodename=f"job-{number}",
@@ -62,7 +62,7 @@ class Side(Protocol):
         """Find up to ten waiting processes and return how many were found."""
 
     def assign(self, executor: str, executortype: str) -> str | None:
-        """Select and assign the first process in the queue, and return its ID."""
+        """Select and assign the first process in the queue, and return its id."""
 
     def mark_successful(self, processid: str) -> None:
         """Finish a process."""

@@ -1,7 +1,7 @@
-"""The PostgreSQL side: ColonyOS's statements, each in a transaction of its own, as there.
+"""The PostgreSQL side: ColonyOS's statements, each in its own transaction, as in ColonyOS.
 
-Rows become dicts, and JSON columns Python objects. Statements are prepared after their first use
-(psycopg does so by itself).
+Rows are converted to dicts, and JSON columns to Python objects. psycopg automatically prepares
+statements that are used repeatedly.
 """
 
 import json
@@ -13,9 +13,9 @@ from typing import Any
 import psycopg
 from psycopg.rows import dict_row
 
-from bench.colonyos import tables
+from bench.colonyos import schema
 from bench.colonyos.interface import COLONY, WORKERS, process, process_id
-from bench.colonyos.spans import Span, assign_many, whole
+from bench.colonyos.spans import Span, assign_many, combine
 from velocity.colonyos import Process
 
 JSON_COLUMNS = ("args", "kwargs", "input", "output", "fs")
@@ -57,9 +57,9 @@ MARK = "UPDATE processes SET end_time = %s, state = 2 WHERE process_id = %s"
 
 
 def make_tables(where: str) -> None:
-    """The tables, in a cluster that has none."""
+    """Create the tables and indexes in an empty database."""
     with psycopg.connect(where, autocommit=True) as connection:
-        for statement in tables.statements():
+        for statement in schema.statements():
             connection.execute(statement)
 
 
@@ -97,15 +97,15 @@ class Postgres:
         self.execute(ATTRIBUTE_STATE, (2, processid))
 
     def load(self, numbers: range) -> None:
-        """Many processes at once, as quickly as it goes."""
+        """Bulk-load processes with COPY."""
         columns = INSERT.partition("(")[2].partition(")")[0]
         with self.connection.cursor() as cursor:
             with cursor.copy(f"COPY processes ({columns}) FROM STDIN") as copy:
                 for number in numbers:
                     copy.write_row(values_of(process(number)))
 
-    def tidy(self) -> None:
-        """Statistics for the planner and no dead rows, as autovacuum leaves them after a while."""
+    def vacuum(self) -> None:
+        """Update the planner's statistics and remove dead rows, as autovacuum eventually would."""
         self.execute("VACUUM ANALYZE")
 
     def close(self) -> None:
@@ -119,7 +119,7 @@ class Postgres:
 
 
 def values_of(process: Process) -> tuple[Any, ...]:
-    """The columns of a process, in INSERT's order."""
+    """Return the columns of a process, in the order of INSERT."""
     given, now = process.spec, datetime.now(timezone.utc)
     conditions, zero = given.conditions, datetime(1, 1, 1, tzinfo=timezone.utc)
     priority_time = int(now.timestamp() * 1e9) - given.priority * DAY_NS
@@ -175,7 +175,7 @@ def values_of(process: Process) -> tuple[Any, ...]:
 
 
 class ProcessWorkers:
-    """Eight processes with a connection each, as a server's workers have: no interpreter in common."""
+    """Eight processes with one connection each. Like a server's workers, they share no GIL."""
 
     def __init__(self, where: str) -> None:
         context = get_context("spawn")
@@ -185,16 +185,16 @@ class ProcessWorkers:
         )
 
     def run(self, calls: int) -> tuple[float, list[float]]:
-        """Seconds until the last was done, and of each call."""
-        # None begins before all have one, so that each process gets one.
+        """Return the total seconds, and the seconds of each call."""
+        # The barrier in _work ensures that each process receives exactly one task.
         done = [self._pool.submit(_work, number, calls) for number in range(WORKERS)]
-        return whole([each.result() for each in done])
+        return combine([each.result() for each in done])
 
     def close(self) -> None:
         self._pool.shutdown()
 
 
-_in_process: tuple[Postgres, Any]  # a worker's connection, and the barrier of all
+_in_process: tuple[Postgres, Any]  # a worker's connection, and the shared barrier
 
 
 def _connect(where: str, ready: Any) -> None:

@@ -1,4 +1,4 @@
-"""What a database with many ColonyOS processes takes to open: CPU time of a new process, in ms.
+"""Measure the CPU time of opening a database with many ColonyOS processes.
 
 python -m bench.colonyos.restart [--count N] [--dir DIRECTORY]
 """
@@ -11,12 +11,12 @@ from pathlib import Path
 import velocity
 from bench.colonyos.interface import COLONY, process, process_id
 from bench.colonyos.velocitydb import Velocity
-from bench.harness.command import ROOT, data_folder, parser_for, say
+from bench.harness.command import ROOT, parser_for, progress, temporary_directory
 from velocity.colonyos import ColonyOSAdapter
 
 
-def answer(directory: Path, count: int) -> float:
-    """Until it has found a process by its id, and some that wait."""
+def open_and_query(directory: Path, count: int) -> float:
+    """Return the milliseconds to open the database, get a process and find waiting ones."""
     start = time.process_time()
     adapter = ColonyOSAdapter(velocity.Config(data_dir=str(directory)))
     if adapter.get_process_by_id(process_id(count // 2)) is None:
@@ -24,19 +24,19 @@ def answer(directory: Path, count: int) -> float:
     if not adapter.find_waiting_processes(
         COLONY, process(0).spec.conditions.executortype, "", "", 10
     ):
-        raise RuntimeError("nothing waits")
+        raise RuntimeError("no waiting process was found")
     return 1e3 * (time.process_time() - start)
 
 
 def main() -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--open", type=Path, help="what the new process opens")
+    parser.add_argument("--open", type=Path, help="open this existing data directory instead")
     options = parser.parse_args()
     if options.open:
-        print(f"{answer(options.open, options.count):.1f} ms")
+        print(f"{open_and_query(options.open, options.count):.1f} ms")
         return
-    with data_folder(options.dir) as folder:
-        say(f"colonyos: {options.count:,} processes are added")
+    with temporary_directory(options.dir) as folder:
+        progress(f"colonyos: adding {options.count:,} processes")
         side = Velocity(ColonyOSAdapter(velocity.Config(data_dir=str(folder))))
         side.load(range(options.count))
         side.close()

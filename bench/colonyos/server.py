@@ -1,6 +1,6 @@
-"""A PostgreSQL server of our own: a new cluster in a directory, a unix socket, and nothing else.
+"""A temporary PostgreSQL server that listens only on a Unix socket.
 
-PostgreSQL's defaults are kept as initdb writes them: what is compared is what one gets.
+It uses the default configuration that initdb writes.
 """
 
 import glob
@@ -13,32 +13,34 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-USER = "postgres"  # the server refuses to run as root; its package makes this user
+USER = "postgres"  # the server cannot run as root; its package creates this user
 
 
 def programs() -> Path:
-    """The folder with the server's programs. Raises ImportError when there is none."""
+    """Return the directory of the server's programs. Raise ImportError if there is none."""
     places = [*glob.glob("/usr/lib/postgresql/*/bin")]
     if found := shutil.which("initdb"):
         places.append(os.path.dirname(os.path.realpath(found)))
     if not places:
         raise ImportError("PostgreSQL's server is not installed")
-    # The highest version: its number is the last but one part of the path.
-    return Path(max(places, key=lambda place: int(Path(place).parts[-2]) if "postgresql/" in place else 0))  # fmt: skip # noqa: E501
+    return Path(max(places, key=_major_version))
+
+
+def _major_version(place: str) -> int:
+    return int(Path(place).parts[-2]) if "postgresql/" in place else 0
 
 
 def version() -> str:
-    """As the server says it."""
     command = [str(programs() / "postgres"), "--version"]
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.split()[2]
 
 
 @contextmanager
 def running(directory: Path) -> Iterator[str]:
-    """A server whose files are in *directory*, which it makes; yields how to connect."""
+    """Run a server in a new *directory*, and yield its connection string."""
     bin = programs()
     directory.mkdir()
-    # Of its own: a socket's path has at most 107 bytes.
+    # A separate directory, because a socket path is limited to 107 bytes.
     with tempfile.TemporaryDirectory() as sockets:
         user = _owner(directory, sockets)
         settings = {"stdout": subprocess.DEVNULL, "check": True, **user}
@@ -59,14 +61,14 @@ def running(directory: Path) -> Iterator[str]:
 
 
 def _owner(*directories: str | Path) -> dict[str, object]:
-    """For subprocess.run: another user when this one is root, who then owns the directories."""
+    """As root, give the directories to USER and return the subprocess options to run as USER."""
     if os.geteuid() != 0:
         return {}
     account = pwd.getpwnam(USER)
     for directory in directories:
         os.chown(directory, account.pw_uid, account.pw_gid)
         parent = Path(directory).parent
-        while parent != parent.parent:  # it has to get there
+        while parent != parent.parent:  # USER must be able to traverse every ancestor
             parent.chmod(parent.stat().st_mode | 0o011)
             parent = parent.parent
     return {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": [], "cwd": "/"}

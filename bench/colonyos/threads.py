@@ -3,17 +3,17 @@
 import threading
 
 from bench.colonyos.interface import WORKERS, Side
-from bench.colonyos.spans import Span, assign_many, whole
+from bench.colonyos.spans import Span, assign_many, combine
 
 
 class ThreadWorkers:
-    """Threads on one side, which they share."""
+    """Threads that share one database."""
 
     def __init__(self, side: Side) -> None:
         self._side = side
 
     def run(self, calls: int) -> tuple[float, list[float]]:
-        """Seconds until the last was done, and of each call."""
+        """Return the total seconds, and the seconds of each call."""
         spans: list[Span] = []
         ready = threading.Barrier(WORKERS)
 
@@ -26,4 +26,4 @@ class ThreadWorkers:
             thread.start()
         for thread in threads:
             thread.join()
-        return whole(spans)
+        return combine(spans)

@@ -1,4 +1,4 @@
-"""Wall times of calls, and the calls of one client on one side."""
+"""Times the calls of a single client."""
 
 import random
 import statistics
@@ -9,23 +9,26 @@ from typing import Any
 
 from bench.colonyos.interface import CLIENT, TYPES, Side, process
 
-OPERATIONS = ("add", "get", "find ten waiting", "assign", "mark successful")
+OPERATIONS = ("Add", "Get", "Find ten waiting", "Assign", "Mark successful")
 
 
 @dataclass
 class Times:
-    """Seconds per call, one item per round; and of single calls, all rounds."""
+    """The mean seconds per call of each round, and the seconds of every call."""
 
     rounds: list[float] = field(default_factory=list)
     calls: list[float] = field(default_factory=list)
 
     def add(self, seconds: float, calls: list[float]) -> None:
-        """One round: how long all of it took, and each call."""
+        """Record the total duration of a round, and that of each of its calls."""
         self.rounds.append(seconds / len(calls))
         self.calls += calls
 
-    def median(self) -> float:
-        return statistics.median(self.rounds)
+    def nanoseconds(self) -> list[float]:
+        return [1e9 * seconds for seconds in self.rounds]
+
+    def rates(self) -> list[float]:
+        return [1 / seconds for seconds in self.rounds]
 
     def p99(self) -> float:
         return statistics.quantiles(self.calls, n=100)[98]
@@ -38,22 +41,17 @@ def timed(call: Callable[..., Any], *arguments: Any) -> tuple[float, Any]:
 
 
 class Client:
-    """One client's calls, on processes of which it knows which are there."""
+    """A client that tracks which processes exist and which it has assigned."""
 
     def __init__(self, side: Side, loaded: int) -> None:
         self._side, self._next = side, loaded
         self._random = random.Random(1)
         self._assigned: list[str] = []
-        self._run = {
-            "add": self._add,
-            "get": self._get,
-            "find ten waiting": self._find,
-            "assign": self._assign,
-            "mark successful": self._mark,
-        }
+        calls = (self._add, self._get, self._find, self._assign, self._mark)
+        self._run = dict(zip(OPERATIONS, calls, strict=True))
 
     def run(self, operation: str, calls: int) -> list[float]:
-        """Seconds of each call. What is marked successful is what the last assign took."""
+        """Return the seconds of each call. Marking finishes the most recently assigned batch."""
         return self._run[operation](calls)
 
     def _add(self, calls: int) -> list[float]:
@@ -85,7 +83,7 @@ class Client:
 def measure_clients(
     clients: dict[str, Client], calls: dict[str, int], rounds: int
 ) -> dict[str, dict[str, Times]]:
-    """By operation and side; a first round only warms up."""
+    """Return the times by operation and client. An additional first round is a warm-up."""
     results = {each: {name: Times() for name in clients} for each in OPERATIONS}
     for number in range(rounds + 1):
         for operation in OPERATIONS:

@@ -11,7 +11,7 @@ from velocity.colonyos import ColonyOSAdapter, Executor, Process
 
 
 def read(process: Process) -> tuple[Any, ...]:
-    """Return the process's ID, function name and arguments."""
+    """Return the process's id, function name and arguments."""
     spec = process.spec
     return process.processid, spec.funcname, spec.args, spec.kwargs
 

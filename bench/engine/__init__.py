@@ -1,1 +1,1 @@
-"""Benchmarks of whole operations through the public surface."""
+"""Benchmarks of complete operations through the public API."""

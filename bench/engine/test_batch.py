@@ -50,7 +50,7 @@ def test_baseline_put_new(loop, packed):
 
 @pytest.mark.benchmark(group="delete_many of 100")
 def test_delete_many(loop, users, document_count):
-    """Ids come from above those the other tests read; each round puts what it deletes."""
+    """Each round inserts the documents that it deletes, with ids that no other test reads."""
     loop(our_delete(users, Fresh(10 * document_count), batched=True))
 
 

@@ -1,4 +1,4 @@
-"""Uncontended compare-and-swap, beside unpack, compare, change, pack (F4)."""
+"""Uncontended compare-and-swap, compared with the same update to a dict of msgpack bytes."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def test_baseline_swap(loop, packed, document_count):
 
 @pytest.mark.benchmark(group="compare_and_swap, mismatch")
 def test_mismatch(loop, users, document_count):
-    """A swap that fails writes nothing and hands back what stood in the way."""
+    """A failed swap writes nothing and returns the current document."""
 
     def run(ids):
         mismatches = 0

@@ -1,4 +1,4 @@
-"""One `get` per document, beside a dict of dicts (F1) and a dict of msgpack bytes (F2)."""
+"""One `get` per document, compared with a dict of dicts and a dict of msgpack bytes."""
 
 import pytest
 

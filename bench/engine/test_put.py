@@ -1,4 +1,4 @@
-"""One `put` or `update` per document, beside packing into a dict (F3, F4)."""
+"""One `put` or `update` per document, compared with a dict of msgpack bytes."""
 
 import pytest
 

@@ -1,17 +1,15 @@
-"""The baselines: what a program does without a database, using a dict and msgpack.
+"""The baselines: what a program would use instead of a database.
 
-F1  a dict of dicts: documents are ready to use, and not protected from modification
-F2  msgpack.unpackb(d[id]): serialized documents, one decoded per read
-F3  d[id] = msgpack.packb(fields): one encoded per write
-F4  decode, modify, encode: one field updated in a serialized document
-F5  del d[id] in a dict of bytes
-
-None of them checks types, tracks versions, locks or writes to disk.
+A dict of dicts holds documents that are ready to use, but not protected from modification. A dict
+of msgpack bytes decodes a document on each read and encodes it on each write. Neither checks types,
+tracks versions, takes locks or writes to disk.
 """
 
 from msgpack import packb, unpackb
 
 from bench.harness.data import Fields, document, document_id
+
+PLAIN, PACKED = "dict of dicts", "dict + msgpack"
 
 Plain = dict[str, Fields]
 Packed = dict[str, bytes]

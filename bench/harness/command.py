@@ -11,10 +11,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]  # the repository
 
-Say = Callable[[str], None]
+Progress = Callable[[str], None]
 
 
-def say(line: str) -> None:
+def progress(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {line}", file=sys.stderr, flush=True)
 
 
@@ -25,13 +25,36 @@ def parser_for(
         prog=f"python -m {module.name}", description=doc.split("\n")[0]
     )
     if count is not None:
-        parser.add_argument("--count", type=int, default=count, help="documents in each store")
-    parser.add_argument("--dir", type=Path, help="for the data; default: the temporary directory")
+        parser.add_argument(
+            "--count", type=int, default=count, help="number of documents (default: %(default)s)"
+        )
+    add_directory(parser)
     return parser
 
 
+def add_directory(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--dir", type=Path, help="directory for the data (default: the temporary directory)"
+    )
+
+
+def add_rounds(parser: argparse.ArgumentParser, default: int) -> None:
+    parser.add_argument(
+        "--rounds", type=int, default=default, help="number of rounds (default: %(default)s)"
+    )
+
+
+def add_seconds(parser: argparse.ArgumentParser, default: float, subject: str) -> None:
+    parser.add_argument(
+        "--seconds",
+        type=float,
+        default=default,
+        help=f"duration of {subject} (default: %(default)s)",
+    )
+
+
 @contextmanager
-def data_folder(parent: Path | None) -> Iterator[Path]:
-    """An empty directory that goes at the end; its name may be handed to other processes."""
+def temporary_directory(parent: Path | None) -> Iterator[Path]:
+    """Yield a temporary directory as an absolute path, which other processes can use."""
     with tempfile.TemporaryDirectory(dir=parent) as folder:
         yield Path(folder).absolute()

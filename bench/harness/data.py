@@ -1,8 +1,8 @@
-"""Seeded documents, ids and orders of access, the same for every benchmark and every store.
+"""Seeded documents, ids and access patterns, shared by all benchmarks and stores.
 
-A document is a pure function of its number, so any answer can be checked without keeping a copy.
-Ids are built anew for each use: a string that has been looked up in a dict carries its hash along,
-which would hide a cost that a program with ids from outside pays.
+A document is a pure function of its number, so any result can be verified without keeping a copy.
+Ids are new string objects on each use. A string caches its hash, so reusing one would hide a cost
+that a program pays for ids from external input.
 """
 
 import random
@@ -32,7 +32,7 @@ def name_of(number: int) -> str:
 
 
 def document(number: int, revision: int = 0) -> Fields:
-    """The five-field document of the README: 73 bytes as msgpack for a six-digit number."""
+    """Return a document of five fields: 73 bytes as msgpack for a six-digit number."""
     return {
         "name": name_of(number),
         "age": age_of(number),
@@ -47,7 +47,7 @@ def pairs(numbers: Iterable[int]) -> Iterator[tuple[str, Fields]]:
 
 
 class Access:
-    """A seeded endless order of document numbers below *count*; `take` returns the next ones."""
+    """An endless, seeded sequence of document numbers. `take` returns the next ones."""
 
     def __init__(self, count: int, seed: int = SEED) -> None:
         self.count = count
@@ -58,14 +58,14 @@ class Access:
 
 
 class Uniform(Access):
-    """Every document as likely as any other."""
+    """All documents are equally likely."""
 
     def take(self, amount: int) -> list[int]:
         return self.random.choices(range(self.count), k=amount)
 
 
 class Hot(Access):
-    """A few documents again and again, so that they stay in the processor's caches."""
+    """A few documents that are accessed repeatedly, so that they stay in the CPU caches."""
 
     def __init__(self, count: int, seed: int = SEED, hot: int = 64) -> None:
         super().__init__(count, seed)
@@ -81,7 +81,7 @@ def _zipf_weights(count: int, exponent: float) -> list[float]:
 
 
 class Zipf(Access):
-    """Rank r is asked for in proportion to 1 / r ** 0.99, as in YCSB."""
+    """Rank r is accessed in proportion to 1 / r ** 0.99, as in YCSB."""
 
     def __init__(self, count: int, seed: int = SEED, exponent: float = 0.99) -> None:
         super().__init__(count, seed)
@@ -93,7 +93,7 @@ class Zipf(Access):
 
 
 class Fresh(Access):
-    """Numbers never used before, from *count* upward, in order."""
+    """Unused numbers in ascending order, starting at *count*."""
 
     def take(self, amount: int) -> list[int]:
         first, self.count = self.count, self.count + amount

@@ -1,4 +1,4 @@
-"""Runs a function in a process of its own: memory that it grows by is its own, and goes again."""
+"""Runs a function in a separate process, so that its memory use can be measured and is freed."""
 
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 def isolated(function: Callable[..., T], *arguments: object) -> T:
-    """*function* is one of a module's, its arguments and its answer can be pickled."""
-    # A fresh interpreter, since a forked one would begin with this one's memory.
+    """Call a module-level function. Its arguments and result must be picklable."""
+    # A forked process would inherit this process's memory.
     with ProcessPoolExecutor(1, mp_context=get_context("spawn")) as pool:
         return pool.submit(function, *arguments).result()

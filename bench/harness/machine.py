@@ -1,15 +1,13 @@
-"""What the figures were measured on and with: a table of figures without it says nothing."""
+"""Describes the hardware and software that the benchmarks run on."""
 
 import os
 import platform
-import sqlite3
+import re
+import shutil
 import subprocess
 import sysconfig
-from collections.abc import Iterator, Mapping
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
-
-import msgpack
 
 import velocity
 
@@ -34,7 +32,7 @@ def memory_gib() -> int:
 
 
 def filesystem(directory: Path) -> str:
-    """Type of the file system that holds *directory*."""
+    """Return the type of the file system that contains *directory*."""
     best = ("", "unknown")
     for line in Path("/proc/mounts").read_text().splitlines():
         _, mount, kind = line.split()[:3]
@@ -50,28 +48,31 @@ def python() -> str:
     return f"CPython {platform.python_version()} ({'PGO' if optimised else 'no PGO'}{threading})"
 
 
-def _peer_versions(left_out: Mapping[str, str]) -> Iterator[str]:
-    for package in ("lmdb", "rocksdict", "plyvel", "diskcache", "mongita", "montydb", "redis"):
+def package_versions(*packages: str) -> list[str]:
+    """Return the name and version of each Python package."""
+    found = []
+    for package in packages:
         try:
-            yield f", {package} {version(package)}"
+            found.append(f"{package} {version(package)}")
         except PackageNotFoundError:
-            continue
-    if "Redis" not in left_out:
-        words = subprocess.run(["redis-server", "--version"], stdout=subprocess.PIPE, text=True)
-        yield f", redis-server {words.stdout.partition('v=')[2].split()[0]}"
+            found.append(f"{package} not installed")
+    return found
 
 
-def description(directory: Path, left_out: Mapping[str, str]) -> list[str]:
-    """Lines for people: machine, software, load, and the stores that are not there."""
-    msgpack_version = ".".join(map(str, msgpack.version))
-    lines = [
-        f"{processor()}, {os.cpu_count()} CPUs, {memory_gib()} GiB; "
-        f"{platform.system()} {platform.release()}, {filesystem(directory)}; "
-        f"load {os.getloadavg()[0]:.1f} at the start",
-        f"{python()}, velocity {velocity.__version__}, msgpack {msgpack_version}, "
-        f"SQLite {sqlite3.sqlite_version}{''.join(_peer_versions(left_out))}",
-    ]
-    if left_out:
-        reasons = "; ".join(f"{store} ({reason})" for store, reason in left_out.items())
-        lines.append(f"Left out on this machine: {reasons}")
-    return lines
+def program_version(program: str) -> str:
+    """Return the name and version of a program on the PATH."""
+    if shutil.which(program) is None:
+        return f"{program} not installed"
+    done = subprocess.run([program, "--version"], stdout=subprocess.PIPE, text=True, check=True)
+    number = re.search(r"\d+(\.\d+)+", done.stdout)
+    return f"{program} {number[0]}" if number else program
+
+
+def description(directory: Path) -> str:
+    """Return a Markdown list of two lines: the hardware and the software."""
+    kernel = platform.release().partition("-")[0]
+    return (
+        f"- Hardware: {processor()}, {os.cpu_count()} CPUs, {memory_gib()} GiB of memory.\n"
+        f"- Software: {platform.system()} {kernel}, {filesystem(directory)}, {python()}, "
+        f"VelocityDB {velocity.__version__}."
+    )

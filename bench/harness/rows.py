@@ -1,6 +1,7 @@
-"""The rows of the ratio table. reads.py and writes.py in workloads/documents define them."""
+"""The comparison with dicts. reads.py and writes.py in workloads/documents define its rows."""
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from typing import Any
 
 from bench.harness.baselines import Packed, Plain
@@ -12,21 +13,28 @@ BATCH = 100
 
 @dataclass
 class Row:
-    """One line of the table: the case of ours first, then those of the baselines."""
+    """One operation, with a case for each storage mode and baseline.
+
+    A *detail* is printed but not written to the page, mostly because the section peers covers it.
+    """
 
     title: str
-    mode: str
     cases: list[Case]
+    detail: bool = False
 
 
 @dataclass
 class Stores:
-    """What the cases work on; every store holds the same documents."""
+    """The stores under test. All of them hold the same documents."""
 
     count: int
     plain: Plain
     packed: Packed
-    collections: dict[str, Any]
+    collections: dict[str, Any]  # by storage mode
+
+    def each_mode(self, make_case: Callable[[Any], Case]) -> list[Case]:
+        """Return a case for each collection, named after its storage mode."""
+        return [replace(make_case(each), name=mode) for mode, each in self.collections.items()]
 
 
 def ids_of(numbers: list[int]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Bytes: of memory that a process cannot share, and of files."""
+"""Measures private memory and disk usage."""
 
 import os
 from pathlib import Path
@@ -7,7 +7,7 @@ from pathlib import Path
 def _status(path: Path) -> dict[str, str]:
     try:
         return dict(line.split(":", 1) for line in path.read_text().splitlines())
-    except (FileNotFoundError, ProcessLookupError):  # it has ended meanwhile
+    except (FileNotFoundError, ProcessLookupError):  # the process has exited
         return {}
 
 
@@ -16,12 +16,12 @@ def _anonymous(status: dict[str, str]) -> int:
 
 
 def private_bytes() -> int:
-    """Memory of this process alone: not the pages of mapped files, which the kernel may drop."""
+    """Return this process's anonymous memory, without the mapped files that the kernel can drop."""
     return _anonymous(_status(Path("/proc/self/status")))
 
 
-def family_bytes() -> int:
-    """The same with the processes that this one has started: a server is part of its store."""
+def private_bytes_with_children() -> int:
+    """Return the anonymous memory of this process and its children, such as a Redis server."""
     own = os.getpid()
     statuses = map(_status, Path("/proc").glob("[0-9]*/status"))
     return private_bytes() + sum(
@@ -30,7 +30,7 @@ def family_bytes() -> int:
 
 
 def disk_bytes(directory: Path) -> int:
-    """Blocks in use, by files that may vanish while they are being counted."""
+    """Return the allocated size of all files. Files may be deleted concurrently."""
     total = 0
     for path in directory.rglob("*"):
         try:

@@ -1,4 +1,4 @@
-"""Times every single call, for the tail that medians of blocks do not show."""
+"""Times individual calls, to measure the tail latency that block averages hide."""
 
 import time
 from array import array
@@ -8,6 +8,8 @@ from typing import Any
 
 from bench.harness.tables import microseconds
 from bench.harness.timing import percentile
+
+TAIL_HEAD = ["p50", "p99", "p99.9", "max", "p99.9 CPU", "max CPU"]
 
 
 @dataclass
@@ -29,7 +31,7 @@ class Tail:
 
 
 class Stopwatch:
-    """Times single calls, by both clocks."""
+    """Records the wall time and CPU time of each call."""
 
     def __init__(self) -> None:
         self.wall = array("Q")

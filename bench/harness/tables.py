@@ -1,74 +1,42 @@
-"""Markdown tables, and the table of ratios to the baselines."""
+"""Formatting of figures and Markdown tables."""
 
-from dataclasses import dataclass
+from statistics import median
 
-from bench.harness.timing import Samples, ratio
+from bench.harness.timing import ratio
 
-BASELINES = (
-    "F1 is a dict of dicts, F2 `msgpack.unpackb(d[id])`, F3 `d[id] = msgpack.packb(fields)`, "
-    "F4 unpack, change, pack again, F5 `del d[id]`. None of them locks, versions, checks types or keeps a log."
-)
+VELOCITY = "VelocityDB"
 
 
-@dataclass
-class Ratio:
-    """One measured row: samples by case name, ours under "velocity"."""
-
-    title: str
-    mode: str
-    samples: dict[str, Samples]
-
-
-def table(head: list[str], rows: list[list[str]]) -> str:
-    """Markdown, the first two columns to the left, numbers to the right."""
-    rule = ["---" if number < 2 else "---:" for number in range(len(head))]
+def table(head: list[str], rows: list[list[str]], labels: int = 1) -> str:
+    """Return a Markdown table. The first *labels* columns are left-aligned, the rest right."""
+    rule = ["---" if number < labels else "---:" for number in range(len(head))]
     return "\n".join("| " + " | ".join(cells) + " |" for cells in [head, rule, *rows])
 
 
-def times(value: float) -> str:
-    return f"{value:.1f}×" if value < 10 else f"{value:.0f}×"
+def format_ratio(value: float) -> str:
+    return f"{value:,.{2 if value < 1 else 1 if value < 10 else 0}f}×"
+
+
+def format_number(value: float) -> str:
+    return f"{value:,.{2 if value < 10 else 1 if value < 100 else 0}f}"
 
 
 def microseconds(nanoseconds: float) -> str:
-    value = nanoseconds / 1e3
-    return f"{value:.2f}" if value < 10 else f"{value:.1f}" if value < 100 else f"{value:.0f}"
+    return format_number(nanoseconds / 1e3)
 
 
-def heading(described: list[str], count: int, rounds: int, block_ms: float) -> str:
-    lines = [
-        *described,
-        f"{count:,} documents of five fields (73 bytes as msgpack); blocks of {block_ms:g} ms CPU "
-        f"time, interleaved, {rounds} rounds, medians of the ratios within a round; "
-        "fresh id strings; the garbage collector off while timing",
-    ]
-    return "\n".join(f"- {line}." for line in lines)
+def latency_cell(
+    rounds: list[float], velocity: list[float] | None = None, unit: float = 1e3
+) -> str:
+    """Format the median of per-round nanoseconds, in µs unless *unit* specifies another divisor.
+
+    For a peer, pass VelocityDB's rounds as *velocity* to append its speedup in parentheses.
+    """
+    cell = format_number(median(rounds) / unit)
+    return f"{cell} ({format_ratio(ratio(rounds, velocity))})" if velocity else cell
 
 
-def ratio_table(ratios: list[Ratio]) -> str:
-    rows = []
-    for row in ratios:
-        ours = row.samples["velocity"]
-        plain = row.samples.get("F1")
-        packed = {n: s for n, s in row.samples.items() if n not in ("velocity", "F1")}
-        rows.append(
-            [
-                row.title,
-                row.mode,
-                microseconds(ours.cpu_median()),
-                times(ratio(plain.cpu, ours.cpu)) if plain else "",
-                ", ".join(f"{times(ratio(s.cpu, ours.cpu))} {n}" for n, s in packed.items()),
-                ", ".join(times(ratio(s.wall, ours.wall)) for s in packed.values()),
-            ]
-        )
-    head = [
-        "operation",
-        "mode",
-        "µs/document",
-        "× F1",
-        "× packed baseline",
-        "the same by wall time",
-    ]
-    return (
-        "**Beside a dict** (CPU time of the calling thread; above 1× VelocityDB is faster)\n\n"
-        f"{table(head, rows)}\n\n{BASELINES}"
-    )
+def throughput_cell(rounds: list[float], velocity: list[float] | None = None) -> str:
+    """Format the median of per-round rates. *velocity* is as for `latency_cell`."""
+    cell = f"{median(rounds):,.0f}"
+    return f"{cell} ({format_ratio(ratio(velocity, rounds))})" if velocity else cell

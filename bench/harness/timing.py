@@ -1,9 +1,9 @@
-"""Interleaved timing of cases against each other.
+"""Interleaved timing of several cases.
 
-Each round runs one block of every case in turn, and a ratio is taken within a round: whatever
-slows the machine for a while slows both sides of it. Medians over the rounds are reported. The
-thread's own CPU time is the main clock (a shared machine's other work is not in it, neither is work
-that a store hands to a thread of its own); wall time stands beside it.
+Each round runs one block of every case, and ratios are computed within a round, so a temporary
+slowdown of the machine affects both sides. The median over all rounds is reported. Two clocks are
+recorded: wall time, and the CPU time of the calling thread, which excludes other processes and the
+store's background threads.
 """
 
 import gc
@@ -17,24 +17,24 @@ from typing import Any
 
 from bench.harness.data import Access
 
-# Documents per timed stretch. Arguments are built before each, so a larger one would find them gone
-# from the caches, which charges the store for the benchmark's own memory.
-STRETCH = 1_000
+# Documents per timed chunk. The arguments are built before each chunk. With a larger one they would
+# drop out of the CPU caches, and the store would be charged for the misses.
+CHUNK = 1_000
 
 
 @dataclass
 class Case:
-    """One way of doing something: *prepare* builds arguments (not timed), *run* does it (timed)."""
+    """One implementation of an operation. *prepare* builds the arguments, and *run* is timed."""
 
     name: str
     access: Access
     prepare: Callable[[list[int]], Any]
     run: Callable[[Any], int]
-    # What `run` must return for these document numbers; a wrong answer ends the benchmark.
+    # The result that `run` must return for these document numbers.
     expect: Callable[[list[int]], int]
-    # Looks into the store after a block, given the last numbers; False ends the benchmark.
+    # Verifies the store after a block, given the last numbers. False aborts the benchmark.
     check: Callable[[list[int]], bool] = lambda numbers: True
-    stretch: int = STRETCH
+    chunk: int = CHUNK
 
 
 @dataclass
@@ -47,17 +47,14 @@ class Samples:
     def cpu_median(self) -> float:
         return statistics.median(self.cpu)
 
-    def wall_median(self) -> float:
-        return statistics.median(self.wall)
-
 
 class WrongAnswerError(AssertionError):
-    """A store gave a wrong answer while it was being timed."""
+    """A store returned a wrong result during a benchmark."""
 
 
 @contextmanager
 def collector_off():
-    """No collector run falls into a block; what it costs is not what is compared here."""
+    """Disable the garbage collector, so that no collection is charged to a timed block."""
     was_enabled = gc.isenabled()
     gc.collect()
     gc.disable()
@@ -69,24 +66,24 @@ def collector_off():
 
 
 def run_block(case: Case, block_s: float) -> tuple[float, float]:
-    """Run stretches of *case* for block_s of CPU time: (CPU, wall) nanoseconds per document."""
+    """Run *case* for *block_s* of CPU time. Return the CPU and wall nanoseconds per document."""
     cpu_ns = wall_ns = count = 0
     limit_ns = block_s * 1e9
-    # A block that waits for the disk uses little CPU time: it ends by the wall clock instead.
+    # A block that waits for the disk uses little CPU time, so wall time is limited as well.
     while cpu_ns < limit_ns and wall_ns < 4 * limit_ns:
-        numbers = case.access.take(case.stretch)
+        numbers = case.access.take(case.chunk)
         arguments = case.prepare(numbers)
         wall_start = time.perf_counter_ns()
         cpu_start = time.thread_time_ns()
         answer = case.run(arguments)
         cpu_ns += time.thread_time_ns() - cpu_start
         wall_ns += time.perf_counter_ns() - wall_start
-        count += case.stretch
+        count += case.chunk
         expected = case.expect(numbers)
         if answer != expected:
-            raise WrongAnswerError(f"{case.name}: {answer!r} where {expected!r} is right")
+            raise WrongAnswerError(f"{case.name}: expected {expected!r}, got {answer!r}")
     if not case.check(numbers):
-        raise WrongAnswerError(f"{case.name}: a document is not what was written")
+        raise WrongAnswerError(f"{case.name}: a document differs from what was written")
     return cpu_ns / count, wall_ns / count
 
 
@@ -104,13 +101,13 @@ def measure(cases: list[Case], rounds: int, block_s: float) -> dict[str, Samples
 
 
 def percentile(values: Iterable[int], share: float) -> int:
-    """The value that *share* of all lie below; of few values the longest."""
+    """Return the percentile for a *share* from 0 to 1. With too few values, this is the maximum."""
     ordered = sorted(values)
     return ordered[min(int(len(ordered) * share), len(ordered) - 1)]
 
 
-def together(loop: Callable[[int], None], threads: int) -> float:
-    """Run loop(0), loop(1), ... in a thread each, all begun at once: wall seconds until the last ends."""
+def run_threads(loop: Callable[[int], None], threads: int) -> float:
+    """Run loop(0), loop(1), ... in concurrent threads, and return the elapsed seconds."""
     starting = threading.Barrier(threads + 1)
 
     def begin(place: int) -> None:
@@ -127,6 +124,6 @@ def together(loop: Callable[[int], None], threads: int) -> float:
     return time.perf_counter() - start
 
 
-def ratio(slower: list[float], faster: list[float]) -> float:
-    """How many times as fast the second is: the median of the per-round ratios."""
-    return statistics.median(a / b for a, b in zip(slower, faster, strict=True))
+def ratio(numerators: list[float], denominators: list[float]) -> float:
+    """Return the median of the per-round ratios."""
+    return statistics.median(a / b for a, b in zip(numerators, denominators, strict=True))

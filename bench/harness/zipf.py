@@ -1,14 +1,14 @@
-"""The request distributions of YCSB, after its ZipfianGenerator and its kin (Cooper et al., 2010).
+"""The request distributions of YCSB (Cooper et al., 2010).
 
-Popularity falls with rank as 1 / rank ** 0.99, drawn by the method of Gray et al. (1994), without a
-table of weights: a store that grows needs no new one.
+Popularity is proportional to 1 / rank ** 0.99. Ranks are drawn by the method of Gray et al. (1994),
+which needs no table of weights and therefore supports a growing store.
 """
 
 import random
 
 THETA = 0.99
-# The scrambled form draws ranks below this and folds them onto the documents there are; so the
-# most popular document gets 1 / SCRAMBLED_ZETA of all requests, 3.8 %, however many there are.
+# The scrambled distribution draws ranks below this number and hashes them to documents. The most
+# popular document therefore gets 1 / SCRAMBLED_ZETA (3.8%) of the requests in a store of any size.
 SCRAMBLED_ITEMS = 10_000_000_000
 SCRAMBLED_ZETA = 26.46902820178302
 
@@ -59,7 +59,7 @@ class Zipfian:
 
 
 class Scrambled:
-    """Popular documents strewn over all numbers, by a hash of the rank."""
+    """Spreads the popular documents over all numbers by hashing the rank."""
 
     def __init__(self, source: random.Random) -> None:
         self.ranks = Zipfian(SCRAMBLED_ITEMS, source, SCRAMBLED_ZETA)

@@ -1,4 +1,4 @@
-"""Encoding and decoding one document of five fields, beside msgpack."""
+"""Encoding and decoding one document of five fields, compared with msgpack."""
 
 import json
 
@@ -33,8 +33,8 @@ def test_encode(benchmark, codec, body):
 
 
 @pytest.mark.benchmark(group="encode")
-def test_encode_keys_never_seen_before(benchmark, codec, body):
-    """As from a JSON parser: equal keys, other objects."""
+def test_encode_with_new_key_objects(benchmark, codec, body):
+    """A JSON parser produces keys that are equal to earlier ones, but not identical."""
     assert benchmark(codec.encode, json.loads(json.dumps(DOCUMENT))) == body
 
 

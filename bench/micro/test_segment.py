@@ -1,7 +1,7 @@
-"""What the log's bytes cost: sealing, checking, searching, appending, syncing.
+"""The cost of log operations: sealing, verifying, searching, appending and syncing.
 
-Shows the core's part alone: no index, no Python documents. Each round writes or reads the same bytes,
-so the data is warm; a sync waits for the disk this runs on, and says nothing about another.
+Only the core is measured, without indexes or Python documents. Each round uses the same bytes, so
+they are cached. The time of a sync depends on the disk.
 """
 
 import os
@@ -17,7 +17,7 @@ IMAGE_SIZE = 8 << 20
 
 
 def filled(ops_per_frame):
-    """An image full of frames, and how many operations it holds."""
+    """Return a segment image full of frames, and the number of operations in it."""
     frame = 24 + ops_per_frame * OP_SIZE
     count = (IMAGE_SIZE - 128) // frame
     writer = storage.SegmentWriter(HEADER, IMAGE_SIZE)
@@ -56,7 +56,7 @@ def test_walk(benchmark, ops_per_frame):
     assert benchmark(storage.count_segment, image)[1] == ops
 
 
-@pytest.mark.benchmark(group="segment: search 8 MiB for a durable frame that is not there")
+@pytest.mark.benchmark(group="segment: search 8 MiB for a missing durable frame")
 @pytest.mark.parametrize("content", ["zeros", "frames"])
 def test_search(benchmark, content):
     image = bytes(IMAGE_SIZE) if content == "zeros" else filled(16)[0]

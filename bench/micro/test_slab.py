@@ -1,4 +1,4 @@
-"""Blocks of the slab: allocate and free, beside bytes objects of Python's own heap."""
+"""Allocating and freeing slab blocks, compared with bytearrays on Python's heap."""
 
 import random
 
@@ -28,7 +28,7 @@ def test_alloc_and_free(benchmark, size):
 
 @SIZES
 @pytest.mark.benchmark(group="allocate and free 1000 blocks")
-def test_bytes_of_python(benchmark, size):
+def test_python_bytearrays(benchmark, size):
     benchmark(lambda: [bytearray(size) for _ in range(COUNT)])
 
 

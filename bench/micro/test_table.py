@@ -1,8 +1,8 @@
-"""The table at two loads, beside a dict: one call per id, and batches without the GIL.
+"""The hash table at two load factors, compared with a dict: single calls and batches.
 
-Every number holds one Python call (some 40 ns) but for the batches. A leaf's load runs from 0.43 after
-a split to 0.85 before the next, so a count of entries sets it: LIGHT and FULL are just after and just
-before all leaves split. The table's find compares the full hash in a block, as a read of a record does.
+Except in batches, each figure includes one Python call (about 40 ns). A leaf's load factor grows
+from 0.43 after a split to 0.85 before the next. LIGHT and FULL are entry counts just after and just
+before all leaves split. A find compares the full hash in a block, as the read of a record does.
 """
 
 import random
@@ -43,7 +43,7 @@ def plain(present):
 
 
 def each(function, values):
-    """A call of function on the next thousand values."""
+    """Return a callable that applies *function* to the next thousand values."""
     chunks = [values[i : i + BATCH] for i in range(0, len(values) - BATCH, BATCH)]
     chunk = cycle(chunks).__next__
 
@@ -108,7 +108,7 @@ def test_replace_dict(benchmark, plain, present):
 
 
 @LOADS
-@pytest.mark.benchmark(group="insert all, growing from nothing")
+@pytest.mark.benchmark(group="insert all, starting empty")
 def test_insert(benchmark, present):
     def run():
         table = Table()
@@ -120,7 +120,7 @@ def test_insert(benchmark, present):
 
 
 @LOADS
-@pytest.mark.benchmark(group="insert all, growing from nothing")
+@pytest.mark.benchmark(group="insert all, starting empty")
 def test_insert_dict(benchmark, present):
     def run():
         plain = {}

@@ -1,11 +1,9 @@
-"""Runs the stores of a durability class side by side: all loaded and waiting, one working at a time.
+"""Compares the stores of each durability class. All are loaded, and one runs at a time.
 
-A round asks each store in turn for one block of each operation, so that all of them meet the
-machine in the same moods.
+A round runs one block of each operation on each store, so all stores see the same conditions.
 """
 
 import json
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -15,16 +13,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import ROOT, Say
+from bench.harness.command import ROOT, Progress
 from bench.harness.timing import percentile
 from bench.peers.interface import DURABILITY, Variant
 
-# Where `python -m bench...` finds this package.
 OPERATIONS = ("get", "put", "new", "batch", "delete")
 
 
 class Process:
-    """The other end of worker.py."""
+    """Starts and controls a worker.py process."""
 
     def __init__(self, variant: str, directory: Path) -> None:
         directory.mkdir()
@@ -37,12 +34,12 @@ class Process:
             text=True,
         )
 
-    def ask(self, do: str, **arguments: Any) -> Any:
+    def request(self, do: str, **arguments: Any) -> Any:
         self.process.stdin.write(json.dumps({"do": do, **arguments}) + "\n")
         self.process.stdin.flush()
         answer = self.process.stdout.readline()
         if not answer:
-            raise RuntimeError(f"{self.variant}: ended with status {self.process.wait()} at {do}")
+            raise RuntimeError(f"{self.variant}: {do} exited with status {self.process.wait()}")
         return json.loads(answer)
 
     def __enter__(self) -> "Process":
@@ -56,14 +53,11 @@ class Process:
 
 @dataclass
 class Outcome:
-    """What was measured of one variant; times in wall nanoseconds per document."""
+    """The measurements of one variant. Times are wall nanoseconds per document."""
 
     loaded: dict[str, Any] = field(default_factory=dict)
     blocks: dict[str, list[float]] = field(default_factory=lambda: {o: [] for o in OPERATIONS})
     latencies: dict[str, list[int]] = field(default_factory=lambda: {"get": [], "put": []})
-
-    def median(self, operation: str) -> float:
-        return statistics.median(self.blocks[operation])
 
     def p99(self, operation: str) -> int:
         return percentile(self.latencies[operation], 0.99)
@@ -71,28 +65,32 @@ class Outcome:
 
 @contextmanager
 def loaded(
-    variants: dict[str, Variant], durability: str, count: int, parent: Path | None, say: Say
+    variants: dict[str, Variant],
+    durability: str,
+    count: int,
+    parent: Path | None,
+    progress: Progress,
 ) -> Iterator[dict[str, tuple[Process, dict[str, Any]]]]:
-    """The processes of the class by variant, each with what its loading took; stopped at the end."""
+    """Start and load the variants of a class. Yield each one's process and loading statistics."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).absolute()
         stores = {}
         for number, (key, variant) in enumerate(variants.items()):
             if variant.durability == durability:
-                say(f"loading {key}")
+                progress(f"loading {key}")
                 process = stack.enter_context(Process(key, folder / str(number)))
-                stores[key] = (process, process.ask("load", count=count))
+                stores[key] = (process, process.request("load", count=count))
         yield stores
         for process, _ in stores.values():
-            process.ask("stop")
+            process.request("stop")
 
 
 def each_class(
-    variants: dict[str, Variant], count: int, parent: Path | None, say: Say
+    variants: dict[str, Variant], count: int, parent: Path | None, progress: Progress
 ) -> Iterator[tuple[str, dict[str, tuple[Process, dict[str, Any]]]]]:
-    """The durability classes one after the other, each with its loaded processes by variant."""
+    """Yield each durability class with its loaded processes, by variant."""
     for durability in DURABILITY:
-        with loaded(variants, durability, count, parent, say) as stores:
+        with loaded(variants, durability, count, parent, progress) as stores:
             yield durability, stores
 
 
@@ -102,18 +100,18 @@ def compare(
     rounds: int,
     block_s: float,
     parent: Path | None,
-    say: Say,
+    progress: Progress,
 ) -> dict[str, Outcome]:
     outcomes = {}
-    for durability, stores in each_class(variants, count, parent, say):
+    for durability, stores in each_class(variants, count, parent, progress):
         outcomes |= {key: Outcome(sizes) for key, (_, sizes) in stores.items()}
         for number in range(rounds):
-            say(f"peers, {durability}: round {number + 1} of {rounds}")
+            progress(f"peers, {durability}: round {number + 1} of {rounds}")
             for operation in OPERATIONS:
                 for key, (process, _) in stores.items():
-                    block = process.ask("block", case=operation, seconds=block_s)
+                    block = process.request("block", case=operation, seconds=block_s)
                     outcomes[key].blocks[operation].append(block["wall"])
             for key, (process, _) in stores.items():
-                for operation, nanoseconds in process.ask("latency").items():
+                for operation, nanoseconds in process.request("latency").items():
                     outcomes[key].latencies[operation] += nanoseconds
     return outcomes

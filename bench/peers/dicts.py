@@ -1,4 +1,4 @@
-"""No database: dicts, and a dict whose packed documents are appended to a file."""
+"""Baselines without a database: dicts, and a dict of msgpack bytes with an append-only file."""
 
 import os
 from pathlib import Path
@@ -10,6 +10,8 @@ from bench.peers.interface import PackedPeer, Variant
 
 
 class DictOfDicts:
+    """Stores a copy of each document."""
+
     def __init__(self) -> None:
         self.documents: dict[str, Fields] = {}
 
@@ -42,10 +44,10 @@ class DictOfDicts:
 
 
 class DictOfPacked(PackedPeer):
-    """msgpack bytes in a dict; with a path, each write also goes to the end of that file.
+    """A dict of msgpack bytes. With a path, each write is also appended to that file.
 
-    The file has no checksums, a torn end is not noticed, and its garbage is never given back: this
-    is what a dozen lines of one's own reach, not what is safe.
+    The file has no checksums, no detection of a torn tail and no compaction. It shows the speed of
+    a minimal implementation, not of a safe one.
     """
 
     def __init__(self, path: Path | None = None, sync: bool = False) -> None:
@@ -100,18 +102,18 @@ class DictOfPacked(PackedPeer):
 
 
 VARIANTS = [
-    Variant("dict of dicts", "none", "copies on put", lambda _: DictOfDicts(), persistent=False),
+    Variant("dict of dicts", "none", "", lambda _: DictOfDicts(), persistent=False),
     Variant("dict + msgpack", "none", "", lambda _: DictOfPacked(), persistent=False),
     Variant(
         "dict + msgpack + file",
         "os",
-        "one write() per put or batch",
+        "write",
         lambda directory: DictOfPacked(directory / "log"),
     ),
     Variant(
         "dict + msgpack + file",
         "fsync",
-        "write() and fdatasync() per put or batch",
+        "fdatasync",
         lambda directory: DictOfPacked(directory / "log", sync=True),
     ),
 ]

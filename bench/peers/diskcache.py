@@ -1,4 +1,4 @@
-"""diskcache with eviction disabled: msgpack bytes by ID in its SQLite table."""
+"""diskcache with eviction disabled: msgpack bytes by id in its SQLite table."""
 
 from pathlib import Path
 
@@ -47,6 +47,6 @@ class Diskcache(PackedPeer):
 
 
 VARIANTS = [
-    Variant("diskcache", "os", "WAL, synchronous=OFF", lambda path: Diskcache(path, "OFF")),
-    Variant("diskcache", "fsync", "WAL, synchronous=FULL", lambda path: Diskcache(path, "FULL")),
+    Variant("diskcache", "os", "synchronous=OFF", lambda path: Diskcache(path, "OFF")),
+    Variant("diskcache", "fsync", "synchronous=FULL", lambda path: Diskcache(path, "FULL")),
 ]

@@ -1,6 +1,6 @@
-"""Installs the packages of the extra `peers`, one by one: what has no wheel here is left out.
+"""Installs the packages of the `peers` extra one by one, and skips those that have no wheel.
 
-`python -m bench.peers.install`, which `make bench` calls.
+`make bench` runs this module.
 """
 
 import subprocess
@@ -11,19 +11,17 @@ PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "install", "-
 EXTRA = 'extra == "peers"'
 
 
-def wanted() -> list[str]:
+def requirements() -> list[str]:
     lines = (line.partition(";") for line in requires("velocitydb") or [])
     return [requirement.strip() for requirement, _, marker in lines if EXTRA in marker]
 
 
 def main() -> None:
-    for requirement in wanted():
-        # From source they would need the stores' own libraries, or compilers for half an hour.
+    for requirement in requirements():
+        # A source build would require the stores' native libraries, or take half an hour.
         command = [*PIP, "--only-binary", ":all:", requirement]
         if subprocess.run(command, check=False).returncode:
-            print(
-                f"bench: {requirement} cannot be installed, its tables go without", file=sys.stderr
-            )
+            print(f"bench: cannot install {requirement}; it will be skipped", file=sys.stderr)
 
 
 if __name__ == "__main__":

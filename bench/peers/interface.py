@@ -7,12 +7,16 @@ from typing import Any, Protocol
 
 from bench.harness.data import Fields
 
-# What can be lost after `put` has returned. In class "fsync", a batch shares one fsync.
+# The durability classes and their labels. After `put` has returned:
+#   none      the write is lost when the process exits
+#   buffered  the write is lost if the process is killed within 50 ms
+#   os        the write survives a killed process, but not necessarily a power failure
+#   fsync     the write is on disk; a batch shares one fsync
 DURABILITY = {
-    "none": "nothing is kept when the process ends",
-    "behind": "a killed process loses at most its last 50 ms",
-    "os": "a killed process loses nothing, a power cut may",
-    "fsync": "on disk when the call returns",
+    "none": "In memory",
+    "buffered": "Buffered",
+    "os": "No fsync",
+    "fsync": "With fsync",
 }
 # The default cache size of VelocityDB's bounded modes, for every store that has a cache.
 CACHE_MB = 100
@@ -44,7 +48,7 @@ class Peer(Protocol):
 
 class Ordered(Peer, Protocol):
     def scan(self, start: str, limit: int) -> list[Fields]:
-        """Return the first *limit* documents from *start*, in ID order."""
+        """Return the first *limit* documents from *start*, in id order."""
 
 
 class PackedPeer:
@@ -75,3 +79,7 @@ class Variant:
     open: Callable[[Path], Peer]
     # False if the data does not survive closing.
     persistent: bool = True
+
+    @property
+    def label(self) -> str:
+        return f"{self.name} `{self.settings}`" if self.settings else self.name

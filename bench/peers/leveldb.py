@@ -1,5 +1,4 @@
-"""LevelDB through plyvel: msgpack bytes by ID. Its log cannot be disabled, so it has no class
-"none"."""
+"""LevelDB through plyvel: msgpack bytes by id. Its log cannot be disabled."""
 
 from itertools import islice
 from pathlib import Path

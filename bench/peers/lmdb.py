@@ -1,4 +1,4 @@
-"""LMDB through its Python binding: msgpack bytes by ID, one transaction per call."""
+"""LMDB through its Python binding: msgpack bytes by id, one transaction per call."""
 
 from itertools import islice
 from pathlib import Path

@@ -12,16 +12,16 @@ from bench.harness.zipf import Latest, Scrambled
 from bench.peers.interface import Peer
 
 SCAN_MAX = 100  # documents; the lengths are uniform from 1
-# A stretch of operations is built, then run between two looks at the clock. It doubles until it
-# takes this long, so that a slow operation does not hold a block up.
-STRETCH_NS, STRETCH_MAX = 5_000_000, 1_000
+# Operations are built in chunks, and each chunk is timed. The chunk size doubles until a chunk
+# takes CHUNK_NS, so that slow operations do not make a block overrun.
+CHUNK_NS, CHUNK_MAX = 5_000_000, 1_000
 LATENCIES_MAX = 10_000  # per block
 
 
 @dataclass(frozen=True)
 class Workload:
     title: str
-    shares: dict[str, int]  # per cent
+    shares: dict[str, int]  # percent
     latest: bool = False
 
 
@@ -34,7 +34,7 @@ WORKLOADS = {
     "F": Workload("50 read, 50 read-modify-write", {"read": 50, "modify": 50}),
 }
 
-# What to call, with what; and what it must return.
+# A function and its argument.
 Operation = tuple[Callable[[Any], int], Any]
 
 
@@ -47,7 +47,7 @@ class Mix:
         self.random = random.Random(SEED)
         self.scrambled = Scrambled(self.random)
         self.latest: Latest | None = None
-        self.stretch = dict.fromkeys(WORKLOADS, 1)
+        self.chunk = dict.fromkeys(WORKLOADS, 1)
         self.builders = {
             "read": self._read,
             "update": self._update,
@@ -73,7 +73,7 @@ class Mix:
         argument = document_id(number), self.random.randrange(10)
         return (self.modify, argument), age_of(number)
 
-    # What is timed. Every read makes a dict of all five fields.
+    # The timed operations. Every read builds a dict of all five fields.
 
     def read(self, id: str) -> int:
         return self.peer.read(id)["age"]
@@ -90,7 +90,7 @@ class Mix:
         return self.peer.scan(*argument)[0]["age"]
 
     def modify(self, argument: tuple[str, int]) -> int:
-        """Read, change, write back whole: as YCSB does it, by itself not atomic in any store."""
+        """Read, modify and rewrite a document. As in YCSB, this is not atomic in any store."""
         id, priority = argument
         fields = self.peer.read(id)
         fields["priority"] = priority
@@ -98,7 +98,7 @@ class Mix:
         return fields["age"]
 
     def take(self, workload: Workload, amount: int) -> tuple[list[Operation], int]:
-        """The next operations, and the sum of what they must return."""
+        """Return the next operations, and the expected sum of their results."""
         names = list(workload.shares)
         kinds = self.random.choices(names, weights=list(workload.shares.values()), k=amount)
         if workload.latest and self.latest is None:
@@ -112,40 +112,40 @@ class Mix:
         return operations, total
 
     def run(self, name: str, seconds: float) -> dict[str, Any]:
-        """One block for throughput, then one as long in which each call is timed by itself."""
+        """Run one block for throughput, then one that times each call for latency."""
         with collector_off():
-            count, nanoseconds, _ = self._block(name, seconds, _whole)
-            latencies = self._block(name, seconds, _each, LATENCIES_MAX)[2]
+            count, nanoseconds, _ = self._block(name, seconds, _run_chunk)
+            latencies = self._block(name, seconds, _time_each, LATENCIES_MAX)[2]
         return {"operations": count, "nanoseconds": nanoseconds, "latencies": latencies}
 
     def _block(
-        self, name: str, seconds: float, timed: Callable[..., int], most: int | None = None
+        self, name: str, seconds: float, timed: Callable[..., int], limit: int | None = None
     ) -> tuple[int, int, list[int]]:
         count = spent = 0
         latencies: list[int] = []
-        while spent < seconds * 1e9 and (most is None or count < most):
-            stretch = self.stretch[name]
-            operations, expected = self.take(WORKLOADS[name], stretch)
+        while spent < seconds * 1e9 and (limit is None or count < limit):
+            chunk = self.chunk[name]
+            operations, expected = self.take(WORKLOADS[name], chunk)
             start = time.perf_counter_ns()
             answer = timed(operations, latencies)
             elapsed = time.perf_counter_ns() - start
             if answer != expected:
-                raise WrongAnswerError(f"YCSB {name}: {answer} where {expected} is right")
-            count += stretch
+                raise WrongAnswerError(f"YCSB {name}: expected {expected}, got {answer}")
+            count += chunk
             spent += elapsed
-            if elapsed < STRETCH_NS:
-                self.stretch[name] = min(2 * stretch, STRETCH_MAX)
+            if elapsed < CHUNK_NS:
+                self.chunk[name] = min(2 * chunk, CHUNK_MAX)
         return count, spent, latencies
 
 
-def _whole(operations: list[Operation], _: list[int]) -> int:
+def _run_chunk(operations: list[Operation], _: list[int]) -> int:
     total = 0
     for act, argument in operations:
         total += act(argument)
     return total
 
 
-def _each(operations: list[Operation], latencies: list[int]) -> int:
+def _time_each(operations: list[Operation], latencies: list[int]) -> int:
     clock, total = time.perf_counter_ns, 0
     for act, argument in operations:
         start = clock()

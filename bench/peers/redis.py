@@ -1,4 +1,4 @@
-"""Redis as a child process, over a unix socket: msgpack bytes by ID."""
+"""Redis as a child process, over a Unix socket: msgpack bytes by id."""
 
 import ctypes
 import shutil
@@ -22,7 +22,7 @@ START_S = 120  # includes replaying a large log
 PR_SET_PDEATHSIG = 1
 
 if shutil.which(SERVER) is None:
-    raise ImportError(f"no {SERVER} on the path")
+    raise ImportError(f"{SERVER} is not on the PATH")
 
 
 def _die_with_parent() -> None:
@@ -101,7 +101,7 @@ def _append_only(fsync: str, durability: str) -> Variant:
 
 
 VARIANTS = [
-    Variant("Redis", "none", "no persistence", _opener("--appendonly", "no"), persistent=False),
+    Variant("Redis", "none", "appendonly no", _opener("--appendonly", "no"), persistent=False),
     # Both call write() before they reply. "everysec" delays it by up to 2 s while an fsync runs.
     _append_only("no", "os"),
     _append_only("everysec", "os"),

@@ -1,55 +1,72 @@
-"""All variants, in the order of the tables, by a key for the command line."""
+"""The variants of all installed stores, in the order of the tables."""
 
+import sqlite3
 from argparse import ArgumentParser
 from collections.abc import Container
 from importlib import import_module
 
+from bench.harness.machine import package_versions, program_version
 from bench.peers.interface import DURABILITY, Variant
 
-# Module of this package by the name of its store. Those that cannot be imported are left out.
+# The module of each store. A store is skipped if its module cannot be imported.
 STORES = {
-    "velocity": "velocitydb",
+    "VelocityDB": "velocitydb",
     "dict": "dicts",
-    "sqlite3": "sqlite",
+    "SQLite": "sqlite",
     "LMDB": "lmdb",
     "RocksDB": "rocksdb",
     "LevelDB": "leveldb",
     "Redis": "redis",
     "diskcache": "diskcache",
 }
+# The Python package through which each store is used.
+PACKAGES = {
+    "LMDB": "lmdb",
+    "RocksDB": "rocksdict",
+    "LevelDB": "plyvel",
+    "Redis": "redis",
+    "diskcache": "diskcache",
+}
 
 
 def find_variants() -> tuple[list[Variant], dict[str, str]]:
-    """The variants that this machine can run, and why it cannot run the others' stores."""
+    """Return the available variants, and the import error of each unavailable store."""
     variants: list[Variant] = []
-    left_out: dict[str, str] = {}
+    unavailable: dict[str, str] = {}
     for store, module in STORES.items():
         try:
             variants += import_module(f"bench.peers.{module}").VARIANTS
         except ImportError as error:
-            left_out[store] = str(error)
+            unavailable[store] = str(error)
     variants.sort(key=lambda variant: list(DURABILITY).index(variant.durability))
-    return variants, left_out
+    return variants, unavailable
 
 
 def key_of(variant: Variant) -> str:
     return f"{variant.name}/{variant.durability}/{variant.settings}"
 
 
-_VARIANTS, LEFT_OUT = find_variants()
+_VARIANTS, UNAVAILABLE = find_variants()
 VARIANTS: dict[str, Variant] = {key_of(variant): variant for variant in _VARIANTS}
 
 
 def add_stores(parser: ArgumentParser) -> None:
-    names = list(dict.fromkeys(variant.name for variant in _VARIANTS))
+    names = list(dict.fromkeys([*(variant.name for variant in _VARIANTS), *UNAVAILABLE]))
     parser.add_argument(
         "--stores",
         nargs="+",
         default=names,
         choices=names,
         metavar="STORE",
-        help=f"some of: {', '.join(names)}",
+        help=f"measure only these stores: {', '.join(map(repr, names))} (default: all installed)",
     )
+
+
+def peer_versions(names: Container[str]) -> list[str]:
+    """Return the versions of the named stores. A missing one is listed as not installed."""
+    found = [f"SQLite {sqlite3.sqlite_version}"] if "SQLite" in names else []
+    found += package_versions(*(package for name, package in PACKAGES.items() if name in names))
+    return [*found, program_version("redis-server")] if "Redis" in names else found
 
 
 def variants_of(names: Container[str]) -> dict[str, Variant]:

@@ -1,4 +1,4 @@
-"""RocksDB through rocksdict: msgpack bytes by ID, in raw mode."""
+"""RocksDB through rocksdict: msgpack bytes by id, in raw mode."""
 
 from collections.abc import Callable
 from itertools import islice
@@ -72,7 +72,7 @@ def _opener(log: bool, sync: bool) -> Callable[[Path], RocksDb]:
 
 
 VARIANTS = [
-    Variant("RocksDB", "none", "WAL off", _opener(log=False, sync=False), persistent=False),
-    Variant("RocksDB", "os", "WAL, sync=False", _opener(log=True, sync=False)),
-    Variant("RocksDB", "fsync", "WAL, sync=True", _opener(log=True, sync=True)),
+    Variant("RocksDB", "none", "disable_wal", _opener(log=False, sync=False), persistent=False),
+    Variant("RocksDB", "os", "sync=False", _opener(log=True, sync=False)),
+    Variant("RocksDB", "fsync", "sync=True", _opener(log=True, sync=True)),
 ]

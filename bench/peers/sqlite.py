@@ -1,4 +1,4 @@
-"""sqlite3 of the standard library: id and msgpack bytes in one table clustered by id."""
+"""SQLite through the standard library: msgpack bytes in a table that is clustered by id."""
 
 import sqlite3
 from pathlib import Path
@@ -25,7 +25,7 @@ class Sqlite(PackedPeer):
         levels = ("OFF", "NORMAL", "FULL", "EXTRA")
         in_force = levels[self.execute("PRAGMA synchronous").fetchone()[0]]
         if in_force != synchronous:
-            raise RuntimeError(f"sqlite3 runs with synchronous={in_force}, not {synchronous}")
+            raise RuntimeError(f"SQLite must use synchronous={synchronous}, got {in_force}")
         self.execute(
             "CREATE TABLE IF NOT EXISTS documents (id TEXT PRIMARY KEY, data BLOB) WITHOUT ROWID"
         )
@@ -60,17 +60,7 @@ def _file(directory: Path) -> str:
 
 
 VARIANTS = [
-    Variant("sqlite3", "none", ":memory:", lambda _: Sqlite(":memory:", "OFF"), persistent=False),
-    Variant(
-        "sqlite3",
-        "os",
-        "WAL, synchronous=OFF, cache 100 MB",
-        lambda directory: Sqlite(_file(directory), "OFF"),
-    ),
-    Variant(
-        "sqlite3",
-        "fsync",
-        "WAL, synchronous=FULL, cache 100 MB",
-        lambda directory: Sqlite(_file(directory), "FULL"),
-    ),
+    Variant("SQLite", "none", ":memory:", lambda _: Sqlite(":memory:", "OFF"), persistent=False),
+    Variant("SQLite", "os", "synchronous=OFF", lambda path: Sqlite(_file(path), "OFF")),
+    Variant("SQLite", "fsync", "synchronous=FULL", lambda path: Sqlite(_file(path), "FULL")),
 ]

@@ -1,74 +1,90 @@
-"""The tables that compare VelocityDB with other stores."""
+"""The tables and the chart that compare VelocityDB with other key-value stores."""
 
 from statistics import median
-from typing import Any
 
-from bench.harness.tables import microseconds, table, times
-from bench.peers.compare import OPERATIONS, Outcome
-from bench.peers.interface import CACHE_MB, DURABILITY
+from bench.harness.charts import Chart
+from bench.harness.tables import VELOCITY, latency_cell, microseconds, table
+from bench.peers.compare import Outcome
+from bench.peers.interface import DURABILITY
 from bench.peers.registry import VARIANTS
 
-# The stores of the summary, as a reader knows them.
-HEADLINES = {
-    "velocity": "VelocityDB",
-    "sqlite3": "SQLite",
-    "LMDB": "LMDB",
-    "RocksDB": "RocksDB",
-    "Redis": "Redis",
-}
-PEERS_NOTE = (
-    f"RocksDB and LevelDB: Bloom filters of 10 bits, {CACHE_MB} MB block cache, 64 MB write buffer, "
-    "no compression; LevelDB cannot run without its log. Redis: a server of its own, asked over a "
-    "unix socket; with `appendfsync everysec` a killed server may lose up to 2 s while an fsync "
-    "runs. Redis's memory includes the server's."
-)
+TITLES = {"get": "`get`", "put": "`put`", "batch": "`put_many(100)`"}
+HEADLINE_STORES = (VELOCITY, "SQLite", "LMDB", "RocksDB", "Redis")
+HEADLINE_ROWS = (("get", "os"), ("put", "os"), ("batch", "os"), ("put", "fsync"))
 
 
-def peer_tables(outcomes: dict[str, Outcome], count: int) -> str:
-    parts = [
-        "**Beside other stores** (wall time in µs per document, each in its own process; the "
-        "others hold msgpack bytes; the p99 are of single calls)"
-    ]
-    head = ["store", "settings", "get + field", "get p99", "put", "put p99", "put new", "put 100", "delete", "memory B/doc", "disk B/doc"]  # fmt: skip # noqa: E501
-    for durability, meaning in DURABILITY.items():
-        rows = []
-        for key, outcome in outcomes.items():
-            variant = VARIANTS[key]
-            if variant.durability != durability:
-                continue
-            medians = [microseconds(outcome.median(o)) for o in OPERATIONS]
-            medians.insert(1, microseconds(outcome.p99("get")))
-            medians.insert(3, microseconds(outcome.p99("put")))
-            memory = f"{outcome.loaded['private'] / count:.0f}"
-            disk = f"{outcome.loaded['disk'] / count:.0f}" if outcome.loaded["disk"] else ""
-            rows.append([variant.name, variant.settings, *medians, memory, disk])
-        batched = "; put 100 shares one fsync" if durability == "fsync" else ""
-        parts.append(f"Durability *{durability}*: {meaning}{batched}.\n\n{table(head, rows)}")
-    return "\n\n".join([*parts, PEERS_NOTE])
+def by_store(outcomes: dict[str, Outcome], durability: str) -> dict[str, Outcome]:
+    """Return the first variant of each store in a durability class."""
+    found: dict[str, Outcome] = {}
+    for key, outcome in outcomes.items():
+        if VARIANTS[key].durability == durability:
+            found.setdefault(VARIANTS[key].name, outcome)
+    return found
 
 
-def peer_summary(peers: dict[str, dict[str, Any]]) -> str:
-    """Three rows to be seen at a glance: stores that lose nothing when their process is killed.
+def cell(store: str, outcome: Outcome, velocity: Outcome | None, operation: str) -> str:
+    reference = velocity.blocks[operation] if velocity and store != VELOCITY else None
+    return latency_cell(outcome.blocks[operation], reference)
 
-    *peers* as in the JSON.
-    """
-    shown = {"get": "`get`, one field", "put": "`put`", "batch": "`put_many` of 100"}
-    medians: dict[str, dict[str, float]] = {}  # by store: of its first variant in the class
-    for key, outcome in peers.items():
-        variant = VARIANTS[key]
-        if variant.durability == "os" and variant.name in HEADLINES:
-            blocks = {operation: median(outcome["blocks"][operation]) for operation in shown}
-            medians.setdefault(variant.name, blocks)
-    ours = medians["velocity"]
+
+def latency_table(outcomes: dict[str, Outcome], count: int, rounds: int) -> str:
+    rows = []
+    for durability, label in DURABILITY.items():
+        velocity = by_store(outcomes, durability).get(VELOCITY)
+        keys = [key for key in outcomes if VARIANTS[key].durability == durability]
+        for key in keys:
+            cells = [cell(VARIANTS[key].name, outcomes[key], velocity, each) for each in TITLES]
+            rows.append([label if key == keys[0] else "", VARIANTS[key].label, *cells])
+    return (
+        f"**Latency in µs per document** ({count:,} documents, {rounds} rounds; speedups are those "
+        "of the first row of each class)\n\n"
+        f"{table(['Durability', 'Store', *TITLES.values()], rows, labels=2)}"
+    )
+
+
+def details_table(outcomes: dict[str, Outcome], count: int) -> str:
     rows = [
         [
-            name,
-            *(
-                microseconds(each[operation])
-                + (f" ({times(each[operation] / ours[operation])})" if each is not ours else "")
-                for each in medians.values()
-            ),
+            VARIANTS[key].label,
+            *(microseconds(outcome.p99(operation)) for operation in ("get", "put")),
+            *(latency_cell(outcome.blocks[operation]) for operation in ("new", "delete")),
+            *(f"{outcome.loaded[size] / count:.0f}" for size in ("private", "disk")),
         ]
-        for operation, name in shown.items()
+        for key, outcome in outcomes.items()
     ]
-    return table(["µs a document", *(HEADLINES[name] for name in medians)], rows)
+    head = ["Store", "`get` p99", "`put` p99", "`put`, new ids", "`delete`", "Memory", "Disk"]
+    return (
+        "**Further latencies in µs, and bytes per document** (the memory of Redis includes the "
+        f"server's)\n\n{table(head, rows)}"
+    )
+
+
+def headlines(outcomes: dict[str, Outcome], durability: str) -> dict[str, Outcome]:
+    stores = by_store(outcomes, durability)
+    return {store: stores[store] for store in HEADLINE_STORES if store in stores}
+
+
+def chart(outcomes: dict[str, Outcome]) -> Chart | None:
+    panels = {
+        f"{TITLES[operation].strip('`')}\n{DURABILITY[durability].lower()}": {
+            store: median(outcome.blocks[operation])
+            for store, outcome in headlines(outcomes, durability).items()
+        }
+        for operation, durability in HEADLINE_ROWS
+    }
+    return Chart("Latency per document, persistent mode", panels) if all(panels.values()) else None
+
+
+def summary(outcomes: dict[str, Outcome], count: int) -> str:
+    """Return the headline table of the README."""
+    rows = []
+    for operation, durability in HEADLINE_ROWS:
+        stores = headlines(outcomes, durability)
+        cells = [cell(name, each, stores.get(VELOCITY), operation) for name, each in stores.items()]
+        rows.append([TITLES[operation], f"`persistent`, {DURABILITY[durability].lower()}", *cells])
+    head = ["Operation", "Storage mode", *headlines(outcomes, "os")]
+    return (
+        f"{table(head, rows, labels=2)}\n\n"
+        f"Latency in µs per document, with {count:,} documents. In parentheses, VelocityDB's "
+        "speedup: below 1× the peer is faster."
+    )

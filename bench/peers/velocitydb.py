@@ -4,6 +4,7 @@ from pathlib import Path
 
 import velocity
 from bench.harness.data import Fields
+from bench.harness.tables import VELOCITY
 from bench.peers.interface import Variant
 
 
@@ -35,21 +36,22 @@ class Velocity:
 def _variant(mode: str, durability: str, sync: bool = False) -> Variant:
     settings = mode + (", sync_writes" if sync else "")
     return Variant(
-        "velocity", durability, settings, lambda directory: Velocity(directory, mode, sync)
+        VELOCITY, durability, settings, lambda directory: Velocity(directory, mode, sync)
     )
 
 
 VARIANTS = [
     Variant(
-        "velocity",
+        VELOCITY,
         "none",
         "memory-only",
         lambda _: Velocity(None, "memory-only"),
         persistent=False,
     ),
-    _variant("memory-first", "behind"),
-    _variant("hybrid", "behind"),
+    _variant("memory-first", "buffered"),
+    _variant("hybrid", "buffered"),
     _variant("persistent", "os"),
-    _variant("memory-first", "fsync", sync=True),
+    # The first variant of a class is the reference for speedups.
     _variant("persistent", "fsync", sync=True),
+    _variant("memory-first", "fsync", sync=True),
 ]

@@ -1,8 +1,8 @@
-"""One store in a process of its own, told what to do by lines of JSON on standard input.
+"""Runs one store in a separate process, controlled by compare.py.
 
     python -m bench.peers.worker VARIANT DIRECTORY
 
-Each line is {"do": name, ...arguments}, answered by one line of JSON. compare.py is the other end.
+Each line of standard input is a request {"do": name, ...arguments}. The reply is one line of JSON.
 """
 
 import itertools
@@ -16,7 +16,7 @@ from typing import Any
 
 from bench.harness.data import Fields, Fresh, Uniform, document, document_id, pairs
 from bench.harness.rows import BATCH, ages_of, batches_of, ids_of
-from bench.harness.sizes import disk_bytes, family_bytes
+from bench.harness.sizes import disk_bytes, private_bytes_with_children
 from bench.harness.timing import Case, WrongAnswerError, collector_off, run_block
 from bench.peers.interface import Peer
 from bench.peers.mix import Mix
@@ -29,16 +29,16 @@ def load(peer: Peer, count: int) -> None:
         peer.put_batch(batch)
     peer.flush()
     if peer.count() != count:
-        raise WrongAnswerError(f"{peer.count()} documents after loading {count}")
+        raise WrongAnswerError(f"expected {count} documents after loading, got {peer.count()}")
 
 
 class Worker:
     def __init__(self, variant: str, directory: Path) -> None:
         self.directory = directory
-        self.private_before = family_bytes()
+        self.private_before = private_bytes_with_children()
         self.peer = VARIANTS[variant].open(directory)
         self.synced = VARIANTS[variant].durability == "fsync"
-        self.stretch = 1_000
+        self.chunk = 1_000
         self.revision = 0
         self.cases: dict[str, Case] = {}
 
@@ -47,8 +47,8 @@ class Worker:
         load(self.peer, count)
         seconds = time.perf_counter() - start
         if self.synced:
-            # Each put may wait milliseconds for the disk: look at the clock sooner.
-            self.stretch = max(10, min(100, count // 100))
+            # Each put may wait milliseconds for the disk, so check the clock more often.
+            self.chunk = max(10, min(100, count // 100))
         self.cases = {
             "get": Case("get", Uniform(count), ids_of, self.read, ages_of),
             "put": self.writing("put", Uniform(count), self.prepare, self.write),
@@ -61,16 +61,16 @@ class Worker:
 
     def sizes(self) -> dict[str, int]:
         return {
-            "private": family_bytes() - self.private_before,
+            "private": private_bytes_with_children() - self.private_before,
             "disk": disk_bytes(self.directory),
         }
 
     def writing(self, name: str, access: Any, prepare: Any, run: Any) -> Case:
-        stretch = 1_000 if name == "batch" else self.stretch
-        return Case(name, access, prepare, run, len, self.check, stretch)
+        chunk = 1_000 if name == "batch" else self.chunk
+        return Case(name, access, prepare, run, len, self.check, chunk)
 
     def deleting(self, count: int) -> Case:
-        """Of documents put just before, in numbers that no other case reaches."""
+        """Delete documents that were just inserted, with numbers that no other case uses."""
 
         def prepare(numbers: list[int]) -> list[str]:
             self.peer.put_batch(self.prepare(numbers))
@@ -80,7 +80,7 @@ class Worker:
             return self.peer.get(document_id(numbers[-1])) is None
 
         access = Fresh(1000 * count)
-        return Case("delete", access, prepare, self.remove, len, gone, self.stretch)
+        return Case("delete", access, prepare, self.remove, len, gone, self.chunk)
 
     def prepare(self, numbers: list[int]) -> list[tuple[str, Fields]]:
         self.revision += 1
@@ -123,7 +123,7 @@ class Worker:
         return {"cpu": cpu_ns, "wall": wall_ns}
 
     def latency(self) -> dict[str, list[int]]:
-        """Wall nanoseconds of a stretch of single calls, with about 50 of the clock in each."""
+        """Return the wall nanoseconds of individual calls, including about 50 for the clock."""
         get, put, clock = self.peer.get, self.peer.put, time.perf_counter_ns
         gets, puts = [], []
         with collector_off():
@@ -131,7 +131,7 @@ class Worker:
                 start = clock()
                 get(id)["age"]
                 gets.append(clock() - start)
-            for id, fields in self.prepare(self.cases["put"].access.take(self.stretch)):
+            for id, fields in self.prepare(self.cases["put"].access.take(self.chunk)):
                 start = clock()
                 put(id, fields)
                 puts.append(clock() - start)
@@ -153,7 +153,7 @@ def same(found: Mapping[str, object] | None, expected: Fields) -> bool:
 
 
 def main() -> None:
-    # Whatever a library prints goes to standard error: standard output belongs to the answers.
+    # Reserve standard output for the replies, and redirect library output to standard error.
     answers = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
     worker = Worker(sys.argv[1], Path(sys.argv[2]))

@@ -1,1 +1,1 @@
-"""Queries beside SQLite, DuckDB, and what a program does with dicts: the speeds asked for."""
+"""Queries compared with SQLite, DuckDB and loops over dicts."""

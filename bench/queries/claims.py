@@ -1,14 +1,15 @@
-"""find_one_and_update as a scheduler uses it: the next waiting job, by one thread and by eight."""
+"""Claims of the next waiting job with find_one_and_update, by one thread and by eight."""
 
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder
+from bench.harness.command import temporary_directory
 from bench.harness.data import SCATTER
-from bench.harness.stopwatch import Stopwatch, Tail
-from bench.harness.timing import WrongAnswerError, collector_off, together
+from bench.harness.stopwatch import TAIL_HEAD, Stopwatch, Tail
+from bench.harness.tables import table
+from bench.harness.timing import WrongAnswerError, collector_off, run_threads
 
 THREADS = 8
 WAITING = {"state": "waiting"}
@@ -34,8 +35,7 @@ def filled(database: velocity.VelocityDB, count: int) -> Any:
 
 @dataclass
 class Claims:
-    """Claims per second, by the CPU time of the calls and by the clock on the wall, which has the
-    timing of single calls in it."""
+    """Throughput and latency. The wall-time rate includes the overhead of timing each call."""
 
     threads: int
     per_cpu_second: float
@@ -44,7 +44,7 @@ class Claims:
 
 
 class Worker:
-    """Claims jobs; keeps what it was given."""
+    """Claims jobs and records their ids."""
 
     def __init__(self, jobs: Any, name: str) -> None:
         self.jobs = jobs
@@ -56,16 +56,16 @@ class Worker:
 
 
 def check(jobs: Any, workers: list[Worker], waiting: int) -> None:
-    """Each claim was of another job, the best that was left when it was made, and is written."""
+    """Verify that no job was claimed twice, that claims were stored, and that priorities held."""
     claimed = [id for worker in workers for id in worker.claimed]
-    right = len(set(claimed)) == len(claimed) and jobs.count(WAITING) == waiting - len(claimed)
+    valid = len(set(claimed)) == len(claimed) and jobs.count(WAITING) == waiting - len(claimed)
     for worker in workers:
         states = [jobs[id]["executor"] for id in worker.claimed[-10:]]
-        right = right and set(states) <= {worker.change["$set"]["executor"]}
+        valid = valid and set(states) <= {worker.change["$set"]["executor"]}
     left = jobs.find_one(WAITING, sort=ORDER)
     least = min(jobs[id]["priority"] for id in claimed)
-    if not right or (left is not None and left["priority"] > least):
-        raise WrongAnswerError("claims: a job was given twice, not written, or out of order")
+    if not valid or (left is not None and left["priority"] > least):
+        raise WrongAnswerError("claims: a job was claimed twice, out of order, or not updated")
 
 
 def run(jobs: Any, threads: int, each: int) -> Claims:
@@ -78,7 +78,7 @@ def run(jobs: Any, threads: int, each: int) -> Claims:
         watches[place].time(workers[place].claim, calls)
 
     with collector_off():
-        elapsed = together(loop, threads)
+        elapsed = run_threads(loop, threads)
     check(jobs, workers, waiting)
     every = Stopwatch()
     for watch in watches:
@@ -90,6 +90,20 @@ def run(jobs: Any, threads: int, each: int) -> Claims:
 
 def measure(count: int, parent: Path | None) -> list[Claims]:
     """A tenth of the jobs is claimed by one thread, and a tenth by eight."""
-    with data_folder(parent) as folder, velocity.open(str(folder)) as database:
+    with temporary_directory(parent) as folder, velocity.open(str(folder)) as database:
         jobs = filled(database, count)
         return [run(jobs, threads, count // 10 // threads) for threads in (1, THREADS)]
+
+
+def claims_table(results: list[Claims], count: int) -> str:
+    rows = [[str(r.threads), f"{r.per_second:,.0f}", *r.tail.cells()[:4]] for r in results]
+    return (
+        f"**Throughput, and latency in µs** (`memory-first`, {count:,} jobs; each row claims a "
+        f"tenth of them)\n\n{table(['Threads', 'ops/s', *TAIL_HEAD[:4]], rows)}"
+    )
+
+
+def details_table(results: list[Claims]) -> str:
+    rows = [[str(r.threads), f"{r.per_cpu_second:,.0f}", *r.tail.cells()[4:]] for r in results]
+    head = ["Threads", "Claims per CPU second", *TAIL_HEAD[4:]]
+    return f"**The same claims by CPU time, in µs**\n\n{table(head, rows)}"

@@ -1,9 +1,8 @@
-"""The documents of the query benchmark, and the peers that hold the same ones.
+"""The documents of the query benchmark, and the peers that store them.
 
-A document has the five fields of data.py, but values that fit questions: `age` has 100 values, so
-that one of them is 1 % of the documents; `priority` is nearly different in each, in no order.
-SQLite holds id and JSON text, and gives decoded JSON: a store of documents, as VelocityDB is.
-DuckDB holds columns of the same rows.
+A document has the five fields of data.py, with values that suit the queries. `age` has 100 values,
+so each matches 1% of the documents. `priority` is nearly unique and unordered. SQLite acts as a
+document store: it holds JSON text, and its results are decoded. DuckDB holds the rows as columns.
 """
 
 import json
@@ -17,7 +16,7 @@ from bench.harness.data import SCATTER, STATES, Fields, document_id, name_of
 AGES = 100
 PRIORITIES = 1_000_000
 
-# "age" | "state, priority": what has an index, in VelocityDB and in SQLite alike.
+# The fields of each index, in both VelocityDB and SQLite.
 INDEXES: tuple[tuple[str, ...], ...] = (("email",), ("age",), ("state", "priority"))
 
 
@@ -38,7 +37,7 @@ def person(number: int, revision: int = 0) -> Fields:
         "name": name_of(number),
         "age": age_of(number),
         "email": email_of(number),
-        # Not number % 4: it would go with age, whose step is odd.
+        # number % 4 would correlate with the age.
         "state": STATES[number // AGES % 4],
         "priority": priority_of(number, revision),
     }
@@ -53,12 +52,12 @@ def extract(path: str) -> str:
 
 
 class Sqlite:
-    """sqlite3 in memory, with the indexes on json_extract expressions."""
+    """SQLite in memory, with indexes on json_extract expressions."""
 
     def __init__(self, count: int) -> None:
         self.connection = sqlite3.connect(":memory:", isolation_level=None)
         self.execute = self.connection.execute
-        # With row numbers: without them SQLite counts by an index on an expression 25 times slower.
+        # In a WITHOUT ROWID table, counting by an expression index is 25 times slower.
         self.execute("CREATE TABLE documents (id TEXT PRIMARY KEY, data TEXT)")
         self.execute("BEGIN")
         self.connection.executemany(
@@ -82,9 +81,9 @@ class Sqlite:
 
 
 def open_duckdb(count: int) -> Any:
-    """DuckDB with the rows as a table in memory; None when it is not installed, or without pyarrow.
+    """Return an in-memory DuckDB with the rows, or None if DuckDB or pyarrow is not installed.
 
-    One thread: what is compared is work per core, by the clock of the calling thread.
+    It uses one thread, because the benchmark compares the CPU time of the calling thread.
     """
     if not (find_spec("duckdb") and find_spec("pyarrow")):
         return None

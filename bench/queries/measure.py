@@ -1,58 +1,46 @@
-"""Fills every holder, and measures the rows, the claims, and what the indexes take."""
+"""Loads the stores, and measures the queries and the memory of the indexes."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import Say, data_folder
+from bench.harness.command import Progress, temporary_directory
 from bench.harness.data import document_id
 from bench.harness.timing import Samples
 from bench.harness.timing import measure as measure_cases
-from bench.queries import claims
 from bench.queries.calls import LIMIT, calls
 from bench.queries.documents import AGES, INDEXES, Sqlite, open_duckdb, people, person
-from bench.queries.rows import Goal, Holders, Work
+from bench.queries.rows import Datasets, Work
 from bench.queries.scans import scans
 from bench.queries.writes import writes
 from velocity._core.document import order_key
 
-
-@dataclass
-class Result:
-    """A work with its samples, which are per unit."""
-
-    title: str
-    samples: dict[str, Samples]
-    goals: list[Goal]
-    per_second: float | None
-    unit: str
+# Samples by operation and case.
+Rows = dict[str, dict[str, Samples]]
 
 
 @dataclass
 class IndexSize:
     name: str
     how: str
-    entries: int
-    key_bytes: float  # in the mean of a sample
+    key_bytes: float  # mean of a sample
     bytes_per_entry: float
-
-    def beyond(self) -> float:
-        return self.bytes_per_entry - self.key_bytes
 
 
 @dataclass
 class Results:
-    rows: list[Result]
-    claims: list[claims.Claims]
+    count: int
+    rounds: int
+    lookups: Rows  # per call
+    scans: Rows  # per document
+    writes: Rows  # per call
     indexes: list[IndexSize]
-    duckdb: bool
 
 
 def collection(database: Any, name: str, count: int, filled: bool, indexes: Any) -> Any:
-    """filled: the indexes are built over the documents; else each document is inserted into them."""
+    """Create a collection. If *filled*, the indexes are created after loading, otherwise before."""
     made = database.create_collection(name)
     if filled:
         made.put_many(people(range(count)))
@@ -63,18 +51,18 @@ def collection(database: Any, name: str, count: int, filled: bool, indexes: Any)
     return made
 
 
-def index_sizes(holder: Any, count: int, how: str) -> Iterator[IndexSize]:
+def index_sizes(indexed: Any, count: int, how: str) -> Iterator[IndexSize]:
     sample = [person(number) for number in range(0, count, max(1, count // 1_000))]
-    for index in holder.indexes:
+    for index in indexed.indexes:
         keys = [order_key(fields[path]) for fields in sample for path in index.fields]
         size = sum(map(len, keys)) / len(sample)
         name = ", ".join(index.fields)
-        yield IndexSize(name, how, index.entries, size, index.bytes_per_entry)
+        yield IndexSize(name, how, size, index.bytes_per_entry)
 
 
-def fill(database: Any, count: int, say: Say) -> Holders:
-    say(f"queries: loading {count} documents into VelocityDB, SQLite, DuckDB and dicts")
-    return Holders(
+def fill(database: Any, count: int, progress: Progress) -> Datasets:
+    progress(f"queries: loading {count} documents into VelocityDB, SQLite, DuckDB and dicts")
+    return Datasets(
         count,
         users=collection(database, "users", count, True, INDEXES),
         small=collection(database, "small", max(count // 10, AGES * LIMIT), True, INDEXES),
@@ -86,28 +74,27 @@ def fill(database: Any, count: int, say: Say) -> Holders:
     )
 
 
-def check_filled(h: Holders) -> None:
-    last = h.count - 1
-    for holder in (h.users, h.bare, h.two):
-        if len(holder) != h.count or holder[document_id(last)].fields != person(last):
-            raise RuntimeError(f"queries: {holder.name} was not filled")
+def check_filled(data: Datasets) -> None:
+    last = data.count - 1
+    for each in (data.users, data.bare, data.two):
+        if len(each) != data.count or each[document_id(last)].fields != person(last):
+            raise RuntimeError(f"queries: collection {each.name} was not loaded completely")
 
 
-def measure(count: int, rounds: int, block_ms: float, parent: Path | None, say: Say) -> Results:
-    rows = []
-    with data_folder(parent) as folder, velocity.open(str(folder)) as database:
-        h = fill(database, count, say)
-        check_filled(h)
-        sizes = list(index_sizes(h.users, count, "built over documents"))
-        sizes += index_sizes(h.two, count, "grown by inserts")
-        for work in chain(calls(h), scans(h), writes(h)):
-            say(f"queries: {work.title}")
-            rows.append(measured(work, rounds, block_ms))
-        with_duckdb = h.duckdb is not None
-    say("queries: claims")
-    return Results(rows, claims.measure(count, parent), sizes, with_duckdb)
+def measure(
+    count: int, rounds: int, block_ms: float, parent: Path | None, progress: Progress
+) -> Results:
+    def run(works: Iterator[Work]) -> Rows:
+        rows = {}
+        for work in works:
+            progress(f"queries: {work.title}")
+            its_rounds = max(2, int(rounds * work.rounds))
+            rows[work.title] = measure_cases(work.cases, its_rounds, block_ms / 1e3)
+        return rows
 
-
-def measured(work: Work, rounds: int, block_ms: float) -> Result:
-    samples = measure_cases(work.cases, max(2, int(rounds * work.rounds)), block_ms / 1e3)
-    return Result(work.title, samples, work.goals, work.per_second, work.unit)
+    with temporary_directory(parent) as folder, velocity.open(str(folder)) as database:
+        data = fill(database, count, progress)
+        check_filled(data)
+        sizes = list(index_sizes(data.users, count, "after loading"))
+        sizes += index_sizes(data.two, count, "before loading")
+        return Results(count, rounds, run(calls(data)), run(scans(data)), run(writes(data)), sizes)

@@ -1,4 +1,4 @@
-"""What a row of the query table is made of; calls.py, scans.py and writes.py hold the rows."""
+"""The parts of a row of the query tables. calls.py, scans.py and writes.py define the rows."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -8,47 +8,34 @@ from bench.harness.data import Access, Fields
 from bench.harness.timing import Case
 from bench.queries.documents import Sqlite
 
-CALLS = 100  # of a case in one timed stretch
+CALLS = 100  # per timed chunk
 
 
-class Whole(Access):
-    """For work over all documents: no numbers are handed out, since all are meant."""
+class AllDocuments(Access):
+    """For operations on a whole collection, which take no document numbers."""
 
     def take(self, amount: int) -> list[int]:
         return []
 
 
 @dataclass
-class Goal:
-    """What ours has to be beside another case: so many times as fast, or at most as slow."""
-
-    beside: str
-    times: float | None = None  # at least so many times as fast
-    within: float | None = None  # at most so many times as slow
-
-
-@dataclass
 class Work:
-    """One work: our case first. per_second: documents that it should do."""
+    """One operation, with a case for VelocityDB and for each alternative."""
 
     title: str
     cases: list[Case]
-    goals: list[Goal]
-    per_second: float | None = None
-    unit: str = "call"  # or "document": speeds are shown in millions per second
-    rounds: float = 1.0  # share of the rounds: less for what takes long
+    rounds: float = 1.0  # fraction of the rounds to run; lower for slow operations
 
 
 @dataclass
-class Holders:
-    """Who holds the documents. users: three indexes; small: the same with a tenth of the documents;
-    bare: none; two: two indexes."""
+class Datasets:
+    """The same documents in each store."""
 
     count: int
-    users: Any
-    small: Any
-    bare: Any
-    two: Any
+    users: Any  # with three indexes
+    small: Any  # with three indexes and a tenth of the documents
+    bare: Any  # without indexes
+    two: Any  # with two indexes
     sqlite: Sqlite
     duckdb: Any
     plain: list[Fields] = field(default_factory=list)
@@ -61,7 +48,7 @@ def loop(
     act: Callable[..., int],
     expect: Callable[[int], int],
 ) -> Case:
-    """A case that calls *act* with the arguments that belong to each number, and adds up."""
+    """Return a case that calls *act* with the arguments for each number and sums the results."""
 
     def run(prepared: list[tuple[Any, ...]]) -> int:
         total = 0
@@ -75,18 +62,23 @@ def loop(
         lambda numbers: list(map(arguments, numbers)),
         run,
         lambda numbers: sum(map(expect, numbers)),
-        stretch=CALLS,
+        chunk=CALLS,
     )
 
 
-def whole(
+def full_scan(
     name: str,
     count: int,
     act: Callable[[], int],
     expect: int,
     before: Callable[[], Any] = lambda: None,
 ) -> Case:
-    """before: what is done each time before the clock runs."""
+    """Return a case that times one call of *act*. *before* runs first and is not timed."""
     return Case(
-        name, Whole(count), lambda _: before(), lambda _: act(), lambda _: expect, stretch=count
+        name,
+        AllDocuments(count),
+        lambda _: before(),
+        lambda _: act(),
+        lambda _: expect,
+        chunk=count,
     )

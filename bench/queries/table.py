@@ -1,100 +1,92 @@
-"""The tables of the query benchmark. What misses its goal is marked, and stays in."""
+"""The tables and the chart of the query benchmark."""
 
-from bench.harness.tables import microseconds, table, times
-from bench.harness.timing import Samples, ratio
-from bench.queries.claims import THREADS
-from bench.queries.measure import Result, Results
-from bench.queries.rows import Goal
+from bench.harness.charts import Chart
+from bench.harness.tables import VELOCITY, format_ratio, latency_cell, table
+from bench.harness.timing import ratio
+from bench.queries.calls import BY_ID, SMALL
+from bench.queries.measure import Results
+from bench.queries.scans import CACHED, CHANGED, FIRST
+from bench.queries.writes import INDEXED, UNINDEXED
 
-CLAIMS_PER_SECOND = 200_000  # of one thread
-P99_US = 200  # with eight
-BEYOND_KEY = 24  # bytes per entry
-
-
-def speed(samples: Samples, unit: str) -> str:
-    ns = samples.cpu_median()
-    return f"{microseconds(ns)} µs" if unit == "call" else f"{1e3 / ns:.1f} M/s"
+STATES = (FIRST, CACHED, CHANGED)
 
 
-def verdict(reached: bool, goal: str) -> str:
-    return f"{goal}: {'yes' if reached else '**no**'}"
-
-
-def compared(result: Result, goal: Goal) -> list[str]:
-    ours, theirs = result.samples["velocity"], result.samples[goal.beside]
-    faster = ratio(theirs.cpu, ours.cpu)
-    by_wall = ratio(theirs.wall, ours.wall)
-    if goal.within is not None:
-        shown = [f"{ratio(ours.cpu, theirs.cpu):.2f}× as slow"]
-        shown += [f"{ratio(ours.wall, theirs.wall):.2f}×"]
-        shown += [verdict(faster * goal.within >= 1, f"within {goal.within:g}×")]
-    else:
-        asked = "" if goal.times is None else verdict(faster >= goal.times, f"{goal.times:g}×")
-        shown = [f"{times(faster)} as fast", times(by_wall), asked]
-    return [result.title, goal.beside, speed(ours, result.unit), speed(theirs, result.unit), *shown]
-
-
-def rate(result: Result) -> list[str]:
-    assert result.per_second is not None
-    ours = result.samples["velocity"]
-    reached = 1e9 / ours.cpu_median() >= result.per_second
-    goal = verdict(reached, f"{result.per_second / 1e6:g} M documents/s")
-    return [result.title, "", speed(ours, result.unit), "", "", "", goal]
-
-
-def rows_table(results: list[Result]) -> str:
-    rows = []
-    for result in results:
-        if result.per_second is not None:
-            rows.append(rate(result))
-        rows += [compared(result, goal) for goal in result.goals]
-    head = ["work", "beside", "ours", "theirs", "ratio", "by wall time", "asked for"]
-    return table(head, rows)
-
-
-def claims_table(results: Results) -> str:
-    rows = []
-    for each in results.claims:
-        if each.threads == THREADS:
-            goal = verdict(each.tail.p99 <= P99_US * 1e3, f"p99 within {P99_US} µs")
-        else:
-            reached = each.per_cpu_second >= CLAIMS_PER_SECOND
-            goal = verdict(reached, f"{CLAIMS_PER_SECOND:,}/s")
-        rates = [f"{each.per_cpu_second:,.0f}", f"{each.per_second:,.0f}"]
-        rows.append([str(each.threads), goal, *rates, *each.tail.cells()])
-    head = ["threads", "asked for", "claims per CPU second", "claims/s", "median µs", "p99 µs"]
-    head += ["p99.9 µs", "longest µs", "p99.9 CPU µs", "longest CPU µs"]
-    return table(head, rows)
-
-
-def sizes_table(results: Results) -> str:
+def lookups_table(results: Results) -> str:
     rows = [
         [
-            size.name,
-            size.how,
-            f"{size.entries:,}",
-            f"{size.key_bytes:.1f}",
-            f"{size.bytes_per_entry:.1f}",
-            f"{size.beyond():.1f}",
-            verdict(size.beyond() <= BEYOND_KEY, f"{BEYOND_KEY}"),
+            title,
+            latency_cell(samples[VELOCITY].cpu),
+            latency_cell(samples["SQLite"].cpu, samples[VELOCITY].cpu),
         ]
-        for size in results.indexes
+        for title, samples in results.lookups.items()
     ]
-    head = ["index", "how it came to be", "entries", "key, B", "B/entry", "beyond the key", "asked"]
-    return table(head, rows)
+    return (
+        f"**Indexed queries, CPU time in µs per call** (`memory-first`, {results.count:,} "
+        f"documents, up to {results.rounds} rounds)\n\n{table(['Query', VELOCITY, 'SQLite'], rows)}"
+    )
+
+
+def scans_table(results: Results) -> str:
+    unit = 1e6 / results.count  # converts ns per document to ms per call
+    rows = []
+    for title, samples in results.scans.items():
+        cells = [latency_cell(samples[s].cpu, unit=unit) if s in samples else "" for s in STATES]
+        peers = [
+            f"{name} {latency_cell(each.cpu, samples[FIRST].cpu, unit)}"
+            for name, each in samples.items()
+            if name not in STATES
+        ]
+        rows.append([title, *cells, "; ".join(peers)])
+    return (
+        "**Full collection scans, CPU time in ms per call** (speedups are those of the first read)"
+        f"\n\n{table(['Query', *STATES, 'Peers'], rows)}"
+    )
+
+
+def writes_table(results: Results) -> str:
+    rows = [
+        [title, *(latency_cell(samples[name].cpu) for name in (UNINDEXED, INDEXED))]
+        for title, samples in results.writes.items()
+    ]
+    head = ["Write", UNINDEXED, INDEXED]
+    return f"**Index maintenance, CPU time in µs per call**\n\n{table(head, rows)}"
 
 
 def query_tables(results: Results) -> str:
-    peer = "DuckDB with one thread" if results.duckdb else "DuckDB is not installed"
+    return "\n\n".join([lookups_table(results), scans_table(results), writes_table(results)])
+
+
+def details_tables(results: Results) -> str:
+    references = [
+        [
+            title,
+            name,
+            latency_cell(samples[name].cpu),
+            format_ratio(ratio(samples[VELOCITY].cpu, samples[name].cpu)),
+        ]
+        for title, samples in results.lookups.items()
+        for name in (BY_ID, SMALL)
+        if name in samples
+    ]
+    sizes = [
+        [size.name, size.how, f"{size.key_bytes:.1f}", f"{size.bytes_per_entry:.1f}"]
+        for size in results.indexes
+    ]
     return "\n\n".join(
         [
-            "**Queries** (CPU time of the calling thread, µs per call or documents per second; SQLite in "
-            f"memory with indexes on `json_extract`, its JSON decoded; {peer})",
-            rows_table(results.rows),
-            "**Claims** (`find_one_and_update` of the best waiting job, partial compound index; "
-            "single calls by wall time)",
-            claims_table(results),
-            "**Memory of indexes**",
-            sizes_table(results),
+            "**Indexed queries compared with other VelocityDB calls**",
+            table(["Query", "Reference", "Reference, µs", "Query / reference"], references, 2),
+            "**Index memory in bytes**",
+            table(["Index", "Created", "Key size", "Memory per entry"], sizes, 2),
         ]
     )
+
+
+def chart(results: Results) -> Chart:
+    panels = {
+        title.replace("`", "").replace(", ", "\n", 1): {
+            store: samples[store].cpu_median() for store in (VELOCITY, "SQLite")
+        }
+        for title, samples in results.lookups.items()
+    }
+    return Chart("CPU time per indexed query, memory-first mode", panels)

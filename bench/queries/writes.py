@@ -1,4 +1,4 @@
-"""Rows that write, with indexes beside without. They change what the other rows read."""
+"""Writes with and without indexes. They modify the documents, so they must run last."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -6,11 +6,13 @@ from typing import Any
 from bench.harness.data import Access, Fields, Fresh, Uniform, document_id
 from bench.harness.timing import Case
 from bench.queries.documents import person, priority_of
-from bench.queries.rows import Goal, Holders, Work
+from bench.queries.rows import Datasets, Work
+
+UNINDEXED, INDEXED = "No index", "Two indexes"
 
 
-def writes(h: Holders) -> Iterator[Work]:
-    """Both write the same numbers. A put of an existing document changes the indexed priority."""
+def writes(data: Datasets) -> Iterator[Work]:
+    """Both cases write the same documents. Replacing a document changes one indexed field."""
 
     def case(name: str, collection: Any, access: Access) -> Case:
         revision = 0
@@ -26,18 +28,17 @@ def writes(h: Holders) -> Iterator[Work]:
             return len(pairs)
 
         def check(numbers: list[int]) -> bool:
-            last, indexed = numbers[-1], name == "velocity"
+            last, indexed = numbers[-1], name == INDEXED
             id = document_id(last)
-            wanted = {"state": person(last)["state"], "priority": priority_of(last, revision)}
-            found = collection.find(wanted) if indexed else [collection[id]]
+            query = {"state": person(last)["state"], "priority": priority_of(last, revision)}
+            found = collection.find(query) if indexed else [collection[id]]
             return any(each.id == id and each.fields == person(last, revision) for each in found)
 
         return Case(name, access, prepare, run, len, check)
 
-    for title, order in (("put new", Fresh), ("put existing", Uniform)):
+    for title, order in (("`put`, new id", Fresh), ("`put`, existing id", Uniform)):
         cases = [
-            case("velocity", h.two, order(h.count)),
-            case("without indexes", h.bare, order(h.count)),
+            case(INDEXED, data.two, order(data.count)),
+            case(UNINDEXED, data.bare, order(data.count)),
         ]
-        goals = [Goal("without indexes", within=2.2)]
-        yield Work(f"{title}, two indexes", cases, goals)
+        yield Work(title, cases)

@@ -1,4 +1,4 @@
-"""Each row that `--against` compares, once."""
+"""Every operation that `--against` compares can be run."""
 
 from contextlib import ExitStack
 from itertools import count

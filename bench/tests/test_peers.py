@@ -13,20 +13,21 @@ COUNT = 1_000
 PACKAGES = {"LMDB": "lmdb", "RocksDB": "rocksdict", "LevelDB": "plyvel", "diskcache": "diskcache"}
 
 
-def test_only_what_is_missing_is_left_out(monkeypatch):
-    assert set(registry.LEFT_OUT) <= {*PACKAGES, "Redis"}
+def test_only_missing_stores_are_skipped(monkeypatch):
+    assert set(registry.UNAVAILABLE) <= {*PACKAGES, "Redis"}
     for store, package in PACKAGES.items():
-        assert (store in registry.LEFT_OUT) == (find_spec(package) is None)
+        assert (store in registry.UNAVAILABLE) == (find_spec(package) is None)
     monkeypatch.setitem(registry.STORES, "Nosuch", "nosuch")
-    variants, left_out = registry.find_variants()
-    assert "nosuch" in left_out["Nosuch"]
+    variants, unavailable = registry.find_variants()
+    assert "nosuch" in unavailable["Nosuch"]
     assert len(variants) == len(VARIANTS)
 
 
-def test_heading_says_what_is_left_out(tmp_path):
-    lines = machine.description(tmp_path, {"Redis": "no redis-server on the path"})
-    assert lines[-1] == "Left out on this machine: Redis (no redis-server on the path)"
-    assert "redis-server" not in lines[1]
+def test_missing_peers_are_listed_as_not_installed(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert registry.peer_versions(["Redis"])[-1] == "redis-server not installed"
+    found, missing = machine.package_versions("pytest", "nosuch")
+    assert (found, missing) == (f"pytest {pytest.__version__}", "nosuch not installed")
 
 
 @pytest.fixture(params=VARIANTS)
@@ -34,7 +35,7 @@ def variant(request):
     return VARIANTS[request.param]
 
 
-def test_face(variant, tmp_path):
+def test_store_implements_the_interface(variant, tmp_path):
     peer = variant.open(tmp_path)
     peer.put_batch(list(pairs(range(COUNT))))
     assert peer.count() == COUNT

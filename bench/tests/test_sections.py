@@ -24,19 +24,19 @@ ARGUMENTS = {
 
 
 @pytest.mark.parametrize("module", ARGUMENTS, ids=lambda module: module.__name__)
-def test_alone(module, tmp_path, capsys):
+def test_workload_runs_standalone(module, tmp_path, capsys):
     module.main([*ARGUMENTS[module], "--dir", str(tmp_path)])
     assert capsys.readouterr().out.startswith("**")
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.skipif(not shutil.which("valgrind"), reason="it needs valgrind")
+@pytest.mark.skipif(not shutil.which("valgrind"), reason="requires valgrind")
 def test_instructions_are_counted(tmp_path, capsys):
     sharing_overhead.main(["--count", "100", "--dir", str(tmp_path)])
     assert "| compare_and_swap |" in capsys.readouterr().out
 
 
-@pytest.mark.skipif(not shutil.which("valgrind"), reason="it needs valgrind")
+@pytest.mark.skipif(not shutil.which("valgrind"), reason="requires valgrind")
 def test_instructions_of_the_hot_calls_are_compared(tmp_path, capsys):
     instructions.main([str(ROOT), "--count", "100", "--dir", str(tmp_path)])
     _, _, *rows = [line.split(" | ") for line in capsys.readouterr().out.splitlines()]
@@ -47,7 +47,7 @@ def test_instructions_of_the_hot_calls_are_compared(tmp_path, capsys):
         assert 0 < counts[f"get, {mode}"] < min(writes)
 
 
-def test_settled_is_what_stays(tmp_path):
+def test_constant_disk_usage_is_settled_immediately(tmp_path):
     file = tmp_path / "file"
     file.write_bytes(bytes(8192))
     size, seconds = space.settle(tmp_path, quiet=0.05)

@@ -14,13 +14,13 @@ from bench.workloads.documents import ycsb
 DRAWS = 50_000
 
 
-def test_hash_is_that_of_ycsb():
+def test_hash_matches_ycsb():
     """The names of the first two records that YCSB itself loads."""
     assert fnv64(0) == 6284781860667377211
     assert fnv64(1) == 8517097267634966620
 
 
-def test_scrambled():
+def test_scrambled_distribution_is_zipfian():
     requests = Scrambled(random.Random(1))
     (popular, first), (_, second) = Counter(
         requests.take(100_000) for _ in range(DRAWS)
@@ -30,7 +30,7 @@ def test_scrambled():
     assert second / first == pytest.approx(2**-0.99, rel=0.1)
 
 
-def test_latest_follows_what_is_added():
+def test_latest_distribution_favors_new_documents():
     requests = Latest(1_000, random.Random(1))
     for count in (1_000, 2_000):
         harmonic = sum(rank**-0.99 for rank in range(1, count + 1))
@@ -39,23 +39,23 @@ def test_latest_follows_what_is_added():
         assert 0 <= min(drawn) < count // 10
 
 
-class Forgetful:
-    """A store that has lost the newest field."""
+class WrongStore:
+    """A store that returns a wrong age."""
 
     def read(self, id):
         return {"age": -1}
 
 
-def test_wrong_answer_ends_the_run():
+def test_wrong_result_aborts_the_run():
     with pytest.raises(WrongAnswerError, match="YCSB C"):
-        Mix(Forgetful(), 100).run("C", 0.001)
+        Mix(WrongStore(), 100).run("C", 0.001)
 
 
-def test_run_of_some(capsys):
+def test_only_selected_workloads_and_stores_run(capsys):
     sizes = ["--count", "1000", "--rounds", "1", "--block-ms", "0.2"]
-    ycsb.main([*sizes, "--workloads", "AE", "--stores", "velocity", "dict of dicts"])
+    ycsb.main([*sizes, "--workloads", "AE", "--stores", "VelocityDB", "dict of dicts"])
     printed = capsys.readouterr().out
-    assert "| store | settings | A | E |" in printed
+    assert "| Store | A | E |" in printed
     for variant in VARIANTS.values():
-        line = f"| {variant.name} | {variant.settings} |"
-        assert (line in printed) == (variant.name in ("velocity", "dict of dicts"))
+        line = f"| {variant.label} |"
+        assert (line in printed) == (variant.name in ("VelocityDB", "dict of dicts"))

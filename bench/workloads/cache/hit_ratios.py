@@ -49,8 +49,8 @@ def traces(count: int, accesses: int, share: float) -> dict[str, list[int]]:
     return {
         "Zipf 0.99": zipf.take(accesses),
         "Zipf and scans": mixed(count, accesses),
-        "new documents": moving(count, accesses),
-        "loop of 1.1 x the cache": loop(count, accesses, share),
+        "Moving working set": moving(count, accesses),
+        "Loop over 1.1× the cache": loop(count, accesses, share),
     }
 
 
@@ -72,14 +72,15 @@ def engine_ratio(trace: list[int], count: int, size: int, share: float) -> float
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
-    parser.add_argument("--documents", type=int, default=40_000)
-    parser.add_argument("--size", type=int, default=1_000, help="bytes of a document's data")
-    parser.add_argument("--accesses", type=int, default=400_000)
-    parser.add_argument("--share", type=float, default=0.1)
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    add = parser.add_argument
+    add("--documents", type=int, default=40_000, help="number of documents (default: %(default)s)")
+    add("--size", type=int, default=1_000, help="bytes per document (default: %(default)s)")
+    add("--accesses", type=int, default=400_000, help="trace length (default: %(default)s)")
+    add("--share", type=float, default=0.1, help="fraction that is cached (default: %(default)s)")
     options = parser.parse_args()
     capacity = int(options.documents * options.share)
-    print("| trace | " + " | ".join(POLICIES) + " | VelocityDB |")
+    print("| Trace, hit ratio in percent | " + " | ".join(POLICIES) + " | VelocityDB |")
     print("| --- |" + " ---: |" * (len(POLICIES) + 1))
     for name, trace in traces(options.documents, options.accesses, options.share).items():
         ratios = [hit_ratio(policy(capacity), trace) for policy in POLICIES.values()]

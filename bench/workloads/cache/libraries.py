@@ -1,33 +1,35 @@
-"""VelocityDB as a cache, compared with Python's cache libraries: hit ratios, get and put times.
+"""Compare VelocityDB as a cache with Python's cache libraries: hit ratio and latency.
 
     python -m bench.workloads.cache.libraries [--memory 1MB] [--documents N] [--accesses N]
 
 VelocityDB is limited by `max_memory`. The others hold as many entries as it does on average when
-full. diskcache can limit only its file size, so it is left out of the traces. A miss puts the
-document. Times are CPU time of the calling thread, in interleaved blocks of 20 ms. Each put adds a
+full. diskcache can limit only its file size, so it has no hit ratios. After a miss, the document
+is put. Latency is the CPU time of the calling thread, in interleaved blocks. Each timed put adds a
 new key to a full cache. Only diskcache and VelocityDB copy their values.
 """
 
 from __future__ import annotations
 
 import argparse
-import gc
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
-from functools import partial
+from dataclasses import dataclass
+from importlib.util import find_spec
 from itertools import count, islice
 from statistics import fmean, median
 from typing import Any, NamedTuple
 
 import velocity
-from bench.harness.data import Access, Zipf, document, document_id
+from bench.harness.data import Access, Zipf, document, document_id, pairs
+from bench.harness.tables import VELOCITY, microseconds, table
+from bench.harness.timing import collector_off
 from bench.workloads.cache.hit_ratios import mixed
 from velocity.py.config.sizes import size_of
 
-ROUNDS = 15
-BLOCK_S = 0.02
+PEERS = ("cachetools", "cachebox", "theine", "diskcache")
+MEMORY, DOCUMENTS, ACCESSES = "1MB", 30_000, 150_000
 CALLS_PER_SAMPLE = 200  # calls between two reads of the clock
 
 
@@ -36,31 +38,47 @@ class Cache(NamedTuple):
     put: Callable[[str, Any], Any]
 
 
+@dataclass
+class Results:
+    entries: int
+    documents: int
+    rounds: int
+    hits: dict[str, dict[str, float]]  # percent, by trace and cache
+    times: dict[str, tuple[float, ...]]  # ns of get and put, by cache
+
+
 def velocity_cache(memory: str, stack: ExitStack) -> Any:
     db = stack.enter_context(velocity.open(max_memory=memory, evict=True))
     return db.create_collection("cache")
 
 
 def caches(entries: int, memory: str, stack: ExitStack) -> Iterator[tuple[str, Cache]]:
-    """Yield an empty cache of each library."""
-    import cachebox
-    import cachetools
-    import diskcache
-    import theine
-
+    """Yield an empty cache of each installed library."""
     cache = velocity_cache(memory, stack)
-    yield "VelocityDB", Cache(cache.get, cache.put)
-    for name in "LRUCache", "LFUCache":
-        tools = getattr(cachetools, name)(entries)
-        yield f"cachetools {name}", Cache(tools.get, tools.__setitem__)
-    tlfu = theine.Cache(entries)
-    yield "theine", Cache(lambda id: tlfu.get(id)[0], tlfu.set)
-    for name in "LRUCache", "LFUCache":
-        box = getattr(cachebox, name)(entries)
-        yield f"cachebox {name}", Cache(box.get, box.insert)
-    folder = stack.enter_context(tempfile.TemporaryDirectory())
-    disk = stack.enter_context(diskcache.Cache(folder, size_limit=size_of(memory)))
-    yield "diskcache", Cache(disk.get, disk.set)
+    yield VELOCITY, Cache(cache.get, cache.put)
+    if find_spec("cachetools"):
+        import cachetools
+
+        for name in "LRUCache", "LFUCache":
+            tools = getattr(cachetools, name)(entries)
+            yield f"cachetools `{name}`", Cache(tools.get, tools.__setitem__)
+    if find_spec("cachebox"):
+        import cachebox
+
+        for name in "LRUCache", "LFUCache":
+            box = getattr(cachebox, name)(entries)
+            yield f"cachebox `{name}`", Cache(box.get, box.insert)
+    if find_spec("theine"):
+        import theine
+
+        tlfu = theine.Cache(entries)
+        yield "theine", Cache(lambda id: tlfu.get(id)[0], tlfu.set)
+    if find_spec("diskcache"):
+        import diskcache
+
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        disk = stack.enter_context(diskcache.Cache(folder, size_limit=size_of(memory)))
+        yield "diskcache", Cache(disk.get, disk.set)
 
 
 def hit_ratio(cache: Cache, trace: Iterable[int]) -> float:
@@ -89,76 +107,81 @@ def mean_entries(memory: str, trace: Iterable[int]) -> int:
         return round(fmean(sizes)) if sizes else len(cache)
 
 
-def timed(call: Callable[[int], Any], numbers: Iterator[int]) -> float:
-    """Return the microseconds per call, measured over one block."""
+def timed(call: Callable[..., Any], arguments: Iterator[tuple[Any, ...]], block_s: float) -> float:
+    """Return the nanoseconds per call in one block. Building the arguments is not timed."""
     spent = calls = 0.0
-    while spent < BLOCK_S:
-        some = list(islice(numbers, CALLS_PER_SAMPLE))
+    while spent < block_s:
+        chunk = list(islice(arguments, CALLS_PER_SAMPLE))
         started = time.thread_time()
-        for number in some:
-            call(number)
+        for each in chunk:
+            call(*each)
         spent += time.thread_time() - started
         calls += CALLS_PER_SAMPLE
-    return spent / calls * 1e6
+    return spent / calls * 1e9
 
 
-def get(cache: Cache, number: int) -> None:
-    cache.get(document_id(number))
-
-
-def put(cache: Cache, number: int) -> None:
-    cache.put(document_id(number), document(number))
-
-
-def times(named: dict[str, Cache], entries: int) -> dict[str, tuple[float, float]]:
-    """Return the median times of get and put, minus the time to create IDs and documents."""
-    cases = {**named, "": Cache(lambda id: None, lambda id, value: None)}
-    numbers = {name: count(1_000_000) for name in cases}
-    for name, cache in cases.items():
-        for number in islice(numbers[name], 2 * entries):
-            put(cache, number)
-    samples: dict[str, list[tuple[float, float]]] = {name: [] for name in cases}
-    gc.disable()
-    for _ in range(ROUNDS):
-        for name, cache in cases.items():
-            written = timed(partial(put, cache), numbers[name])
+def times(
+    named: dict[str, Cache], entries: int, rounds: int, block_s: float
+) -> dict[str, tuple[float, ...]]:
+    """Return the median nanoseconds of get and put."""
+    numbers = {name: count(1_000_000) for name in named}
+    for name, cache in named.items():
+        for id, fields in pairs(islice(numbers[name], 2 * entries)):
+            cache.put(id, fields)
+    samples: dict[str, list[tuple[float, float]]] = {name: [] for name in named}
+    with collector_off():
+        for name, cache in [*named.items()] * rounds:
+            written = timed(cache.put, pairs(numbers[name]), block_s)
             last = next(numbers[name])
-            resident = (last - 1 - n * 7 % (entries // 50) for n in count())
-            samples[name].append((timed(partial(get, cache), resident), written))
-    gc.enable()
-    base = [median(column) for column in zip(*samples.pop(""))]
-    return {
-        name: tuple(median(column) - overhead for column, overhead in zip(zip(*rounds), base))
-        for name, rounds in samples.items()
-    }
+            resident = ((document_id(last - 1 - n * 7 % (entries // 50)),) for n in count())
+            samples[name].append((timed(cache.get, resident, block_s), written))
+    return {name: tuple(map(median, zip(*each))) for name, each in samples.items()}
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
-    parser.add_argument("--memory", default="1MB")
-    parser.add_argument("--documents", type=int, default=30_000)
-    parser.add_argument("--accesses", type=int, default=150_000)
-    options = parser.parse_args()
-    zipf: Access = Zipf(options.documents)
-    traces = {
-        "Zipf 0.99": zipf.take(options.accesses),
-        "Zipf and scans": mixed(options.documents, options.accesses),
-    }
-    entries = max(mean_entries(options.memory, trace) for trace in traces.values())
-    rows: dict[str, list[str]] = {}
-    for trace in traces.values():
+def measure(
+    memory: str = MEMORY,
+    documents: int = DOCUMENTS,
+    accesses: int = ACCESSES,
+    rounds: int = 15,
+    block_s: float = 0.02,
+) -> Results:
+    zipf: Access = Zipf(documents)
+    traces = {"Zipf 0.99": zipf.take(accesses), "Zipf and scans": mixed(documents, accesses)}
+    entries = max(mean_entries(memory, trace) for trace in traces.values())
+    hits = {}
+    for title, trace in traces.items():
         with ExitStack() as stack:
-            for name, cache in caches(entries, options.memory, stack):
-                ratio = "" if name == "diskcache" else f"{hit_ratio(cache, trace):.1f}"
-                rows.setdefault(name, []).append(ratio)
+            named = caches(entries, memory, stack)
+            hits[title] = {name: hit_ratio(c, trace) for name, c in named if name != "diskcache"}
     with ExitStack() as stack:
-        for name, both in times(dict(caches(entries, options.memory, stack)), entries).items():
-            rows[name] += [f"{each:.2f}" for each in both]
-    print(f"{entries:,} entries of {options.documents:,}\n")
-    print("| | " + " | ".join(f"hits, {name}, %" for name in traces) + " | get, µs | put, µs |")
-    print("| --- |" + " ---: |" * (len(traces) + 2))
-    for name, cells in rows.items():
-        print(f"| {name} | " + " | ".join(cells) + " |")
+        measured = times(dict(caches(entries, memory, stack)), entries, rounds, block_s)
+    return Results(entries, documents, rounds, hits, measured)
+
+
+def libraries_table(results: Results) -> str:
+    rows = [
+        [
+            name,
+            *(f"{hits[name]:.1f}" if name in hits else "" for hits in results.hits.values()),
+            *map(microseconds, both),
+        ]
+        for name, both in results.times.items()
+    ]
+    head = ["Cache", *(f"Hits, {trace}" for trace in results.hits), "`get`", "`put`"]
+    return (
+        f"**Hit ratio in percent, and CPU time in µs per call** (`memory-only`, {results.entries:,}"
+        f" of {results.documents:,} documents fit, {results.rounds} rounds)\n\n{table(head, rows)}"
+    )
+
+
+def main(arguments: list[str] | None = None) -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    add = parser.add_argument
+    add("--memory", default=MEMORY, help="VelocityDB's max_memory (default: %(default)s)")
+    add("--documents", type=int, default=DOCUMENTS, help="distinct keys (default: %(default)s)")
+    add("--accesses", type=int, default=ACCESSES, help="trace length (default: %(default)s)")
+    options = parser.parse_args(arguments)
+    print(libraries_table(measure(options.memory, options.documents, options.accesses)))
 
 
 if __name__ == "__main__":

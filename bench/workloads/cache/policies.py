@@ -1,6 +1,6 @@
-"""Cache policies as their papers tell them, simulated in plain Python on a trace of keys.
+"""Cache eviction policies as described in their papers, simulated on a trace of keys.
 
-Each takes a capacity in objects of one size and answers `access(key)` with whether it was a hit.
+Each takes a capacity in objects of equal size. `access(key)` returns True for a hit.
 """
 
 from collections import OrderedDict, deque
@@ -15,20 +15,20 @@ class Policy(Protocol):
 class Lru:
     def __init__(self, capacity: int) -> None:
         self.capacity = capacity
-        self.kept: OrderedDict[int, None] = OrderedDict()
+        self.keys: OrderedDict[int, None] = OrderedDict()
 
     def access(self, key: int) -> bool:
-        if key in self.kept:
-            self.kept.move_to_end(key)
+        if key in self.keys:
+            self.keys.move_to_end(key)
             return True
-        if len(self.kept) == self.capacity:
-            self.kept.popitem(last=False)
-        self.kept[key] = None
+        if len(self.keys) == self.capacity:
+            self.keys.popitem(last=False)
+        self.keys[key] = None
         return False
 
 
 class S3Fifo:
-    """Yang and others, SOSP 2023: small, main and ghost queues, counts up to 3."""
+    """Yang et al., SOSP 2023: small, main and ghost queues, counts up to 3."""
 
     def __init__(self, capacity: int) -> None:
         self.small_max = max(1, capacity // 10)
@@ -48,16 +48,16 @@ class S3Fifo:
             self._add_main(key)
         else:
             while len(self.small) >= self.small_max:
-                self._leave_small()
+                self._evict_small()
             self.small.append(key)
         return False
 
     def _add_main(self, key: int) -> None:
         while len(self.main) >= self.main_max:
-            self._leave_main()
+            self._evict_main()
         self.main.append(key)
 
-    def _leave_small(self) -> None:
+    def _evict_small(self) -> None:
         key = self.small.popleft()
         if self.counts[key] > 1:
             self.counts[key] = 0
@@ -68,7 +68,7 @@ class S3Fifo:
         if len(self.ghosts) > self.main_max:
             self.ghosts.popitem(last=False)
 
-    def _leave_main(self) -> None:
+    def _evict_main(self) -> None:
         key = self.main.popleft()
         if self.counts[key]:
             self.counts[key] -= 1
@@ -78,7 +78,7 @@ class S3Fifo:
 
 
 class Sieve:
-    """Zhang and others, NSDI 2024: one queue, one bit, a hand that stays where it stopped."""
+    """Zhang et al., NSDI 2024: one queue, a visited bit, and a hand that keeps its position."""
 
     def __init__(self, capacity: int) -> None:
         self.capacity = capacity
@@ -125,9 +125,11 @@ class Sieve:
 
 
 class WTinyLfu:
-    """Einziger and others, 2017: a window of 1 %, a segmented LRU behind it, and the frequencies of the
-    last ten times the capacity accesses, halved in between, that decide who gets in. The counts are
-    exact where the paper has a sketch."""
+    """Einziger et al., 2017: a 1% window in front of a segmented LRU.
+
+    Admission is decided by access counts, which are halved after ten times the capacity in
+    accesses. The counts are exact, whereas the paper uses a sketch.
+    """
 
     def __init__(self, capacity: int) -> None:
         self.window_max = max(1, capacity // 100)

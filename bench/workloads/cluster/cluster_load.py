@@ -1,12 +1,13 @@
 """A load generator that clusters.py starts and controls.
 
-    python -m bench.workloads.cluster.cluster_load node NAME DIRECTORY ADDRESS [JOIN]     a node, and its program
-    python -m bench.workloads.cluster.cluster_load client ADDRESS                         a client of a node
-    python -m bench.workloads.cluster.cluster_load alone DIRECTORY                        without a cluster
+    python -m bench.workloads.cluster.cluster_load node NAME DIRECTORY ADDRESS [JOIN]
+    python -m bench.workloads.cluster.cluster_load client ADDRESS
+    python -m bench.workloads.cluster.cluster_load alone DIRECTORY
 
-Each line of the standard input says the level and the act, as in `strong.put`, how many calls are in flight, and for how many seconds.
-Each call in flight has a thread; with `strong.put.tasks` a task of velocity.aio.
-The answer is calls in a second, and the median and the 99th percentile of their times in microseconds. etcd/main.go does the same there.
+The process embeds a cluster node, connects to one, or opens a database without a cluster. Each line
+of standard input specifies an operation such as `strong.put`, the concurrency, and the duration in
+seconds. Each concurrent call has a thread, or with `strong.put.tasks` an asyncio task. The reply is
+the calls per second, and their p50 and p99 in nanoseconds. etcd/main.go does the same for etcd.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ from itertools import pairwise
 from typing import Any
 
 import velocity
-from bench.harness.data import document, document_id
-from bench.harness.timing import percentile, together
+from bench.harness.data import document, document_id, pairs
+from bench.harness.timing import percentile, run_threads
 from velocity import ClusterConfig, Config, VelocityDB
 from velocity.py.aio.database import AsyncVelocityDB
 from velocity.py.runtime.runner import Runner
@@ -29,7 +30,6 @@ from velocity.py.runtime.runner import Runner
 COUNT = 10_000
 IDS = [document_id(n) for n in range(COUNT)]
 DOCUMENTS = [document(n) for n in range(COUNT)]
-LEVELS = "strong", "quorum", "eventual", "local"
 
 
 def opened(kind: str, *where: str) -> Any:
@@ -42,8 +42,14 @@ def opened(kind: str, *where: str) -> Any:
     return VelocityDB(Config(directory, storage_mode="persistent", cluster=cluster))
 
 
-def call_of(db: Any, act: str) -> Callable[[int], object]:
-    level, verb = act.split(".")
+def fill(db: Any, name: str, level: str, count: int) -> None:
+    collection = db.create_collection(name, consistency=level)
+    for start in range(0, count, 1000):
+        collection.put_many(pairs(range(start, min(start + 1000, count))))
+
+
+def call_of(db: Any, operation: str) -> Callable[[int], object]:
+    level, verb = operation.split(".")
     collection = db.create_collection(level, consistency=level, if_not_exists=True)
     if verb == "get":
         return lambda n: collection[IDS[n % COUNT]]["age"]
@@ -52,10 +58,10 @@ def call_of(db: Any, act: str) -> Callable[[int], object]:
     return lambda n: collection.put(IDS[n % COUNT], DOCUMENTS[n % COUNT])
 
 
-def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[float, ...]:
+def load(call: Callable[[int], object], concurrency: int, seconds: float) -> tuple[float, ...]:
     clock = time.perf_counter_ns
     moments: list[list[int]] = []
-    ends: list[int] = []  # the first one counts: it takes time to start many threads
+    ends: list[int] = []  # all use the first one, because the threads start one by one
 
     def loop(at: int) -> None:
         ends.append(clock() + int(seconds * 1e9))
@@ -63,17 +69,17 @@ def load(call: Callable[[int], object], flying: int, seconds: float) -> tuple[fl
         while (now := clock()) < end:
             mine.append(now)
             call(at)
-            at += flying
+            at += concurrency
         mine.append(now)
         moments.append(mine)
 
-    return figures(together(loop, flying), moments)
+    return figures(run_threads(loop, concurrency), moments)
 
 
 async def load_of_tasks(
-    db: AsyncVelocityDB, act: str, flying: int, seconds: float
+    db: AsyncVelocityDB, operation: str, concurrency: int, seconds: float
 ) -> tuple[float, ...]:
-    level, verb, _ = act.split(".")
+    level, verb, _ = operation.split(".")
     collection, clock = db[level], time.perf_counter_ns
     start = clock()
     end = start + int(seconds * 1e9)
@@ -86,17 +92,17 @@ async def load_of_tasks(
                 assert (await collection.get(IDS[at % COUNT]) or {})["age"]
             else:
                 await collection.put(IDS[at % COUNT], DOCUMENTS[at % COUNT])
-            at += flying
+            at += concurrency
         return [*mine, now]
 
-    moments = await asyncio.gather(*map(loop, range(flying)))
+    moments = await asyncio.gather(*map(loop, range(concurrency)))
     return figures((clock() - start) / 1e9, moments)
 
 
 def figures(took: float, moments: list[list[int]]) -> tuple[float, ...]:
-    """moments: of each thread or task, when its calls began, and when the last one ended."""
+    """*moments* has, per thread or task, the start of each call and the end of the last."""
     times = [after - before for mine in moments for before, after in pairwise(mine)]
-    return len(times) / took, percentile(times, 0.5) / 1000, percentile(times, 0.99) / 1000
+    return len(times) / took, percentile(times, 0.5), percentile(times, 0.99)
 
 
 def compute(ended: threading.Event) -> None:
@@ -105,30 +111,26 @@ def compute(ended: threading.Event) -> None:
 
 
 def main() -> None:
-    computing = threading.Event()
+    idle = threading.Event()
     with opened(*sys.argv[1:]) as db:
         awaited = AsyncVelocityDB(db, Runner())
         print("ready", flush=True)
         for line in sys.stdin:
-            act, *rest = line.split()
-            if act == "fill":
-                documents = db.create_collection("filled", consistency="strong")
-                for n in range(0, int(rest[0]), 1000):
-                    documents.put_many(
-                        (document_id(each), document(each)) for each in range(n, n + 1000)
-                    )
+            operation, *rest = line.split()
+            if operation == "fill":
+                fill(db, rest[0], rest[1], int(rest[2]))
                 print("filled", flush=True)
-            elif act == "compute":
-                threading.Thread(target=compute, args=(computing,), daemon=True).start()
-            elif act == "rest":
-                computing.set()
-            elif act.endswith(".tasks"):
+            elif operation == "busy":
+                threading.Thread(target=compute, args=(idle,), daemon=True).start()
+            elif operation == "idle":
+                idle.set()
+            elif operation.endswith(".tasks"):
                 print(
-                    *asyncio.run(load_of_tasks(awaited, act, int(rest[0]), float(rest[1]))),
+                    *asyncio.run(load_of_tasks(awaited, operation, int(rest[0]), float(rest[1]))),
                     flush=True,
                 )
             else:
-                print(*load(call_of(db, act), int(rest[0]), float(rest[1])), flush=True)
+                print(*load(call_of(db, operation), int(rest[0]), float(rest[1])), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,9 @@
-"""Whole columns of a collection, beside numpy, pyarrow and pandas over a list of the same dicts.
+"""Compare columnar export with numpy, pyarrow and pandas over a list of the same dicts.
 
     python -m bench.workloads.columns.columns [--count N] [--rounds N]
 
-Every call makes an array or a table of all documents. The calls of one row take turns, and the
-ratio is that of CPU time within a round. The dicts lie in memory in the order in which they are
-read, which is the best case for them; what they take beside the database is not counted.
+Every call builds an array or a table of all documents. The dicts are laid out in memory in the
+order in which they are read, which is their best case. Their memory use is not measured.
 """
 
 import argparse
@@ -16,19 +15,19 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import velocity
-from bench.harness.command import say
+from bench.harness.command import add_rounds, progress
 from bench.harness.data import Fields, document, pairs
-from bench.harness.tables import table, times
-from bench.harness.timing import Samples, WrongAnswerError, collector_off, ratio
+from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.harness.timing import Samples, WrongAnswerError, collector_off
 
 COUNT, ROUNDS = 1_000_000, 9
 BATCH = 10_000
-NEEDED = ("numpy", "pyarrow", "pandas")
+PEERS = ("numpy", "pyarrow", "pandas")
 
 
 @dataclass
 class Row:
-    """One thing to make, of the collection and of the dicts; *total* of either must agree."""
+    """One export, from the collection and from the dicts. *total* must be equal for both."""
 
     title: str
     peer: str
@@ -48,11 +47,11 @@ def missing() -> list[str]:
             return True
         return False
 
-    return [name for name in NEEDED if lacks(name)]
+    return [name for name in PEERS if lacks(name)]
 
 
 def rows_of(users: velocity.Collection, dicts: list[Fields]) -> list[Row]:
-    """Rows for which the packages are there."""
+    """Return the rows whose packages are installed."""
     lacking = missing()
     rows = []
     if "numpy" not in lacking:
@@ -68,7 +67,7 @@ def rows_of(users: velocity.Collection, dicts: list[Fields]) -> list[Row]:
                 lambda array: int(array.sum()),
             ),
             Row(
-                '`column("age", filter)`, half of them',
+                '`column("age", filter)`, 50% match',
                 "`np.fromiter` with `if`",
                 lambda: users.column("age", {"age": {"$lt": 48}}),
                 lambda: numpy.fromiter((d["age"] for d in dicts if d["age"] < 48), numpy.int64),
@@ -99,7 +98,7 @@ def rows_of(users: velocity.Collection, dicts: list[Fields]) -> list[Row]:
 
         rows.append(
             Row(
-                "`to_pandas()`, likewise",
+                "`to_pandas()`, ids and five fields",
                 "`DataFrame`",
                 users.to_pandas,
                 lambda: pandas.DataFrame(dicts),
@@ -118,14 +117,14 @@ def measure(count: int, rounds: int) -> list[Row]:
         found = rows_of(users, dicts)
         with collector_off():
             for row in found:
-                say(f"columns: {row.title}")
+                progress(f"columns: {row.title}")
                 measure_row(row, rounds, count)
     return found
 
 
 def measure_row(row: Row, rounds: int, count: int) -> None:
     if row.total(row.ours()) != row.total(row.theirs()):
-        raise WrongAnswerError(f"{row.title}: not what the dicts say")
+        raise WrongAnswerError(f"{row.title}: the result differs from that of the dicts")
     for _ in range(rounds):
         for name, make in (("ours", row.ours), ("theirs", row.theirs)):
             wall, cpu = time.perf_counter_ns(), time.thread_time_ns()
@@ -143,34 +142,26 @@ def columns_table(rows: list[Row], count: int) -> str:
             [
                 row.title,
                 row.peer,
-                f"{ours.cpu_median():.1f}",
-                f"{theirs.cpu_median():.1f}",
-                times(ratio(theirs.cpu, ours.cpu)),
-                times(ratio(theirs.wall, ours.wall)),
+                latency_cell(ours.cpu, unit=1),
+                latency_cell(theirs.cpu, ours.cpu, unit=1),
+                latency_cell(theirs.wall, ours.wall, unit=1),
             ]
         )
-    head = [
-        "made of all documents",
-        "beside, of a list of dicts",
-        "ns/document",
-        "beside",
-        "ratio",
-        "by wall time",
-    ]
-    left_out = missing()
-    note = f"\n\nLeft out, not installed: {', '.join(left_out)}." if left_out else ""
+    head = ["Export", "Peer, from a list of dicts", VELOCITY, "Peer", "Peer, wall time"]
     return (
-        f"**Columns** of {count:,} documents in memory (CPU time of the calling thread; above 1× VelocityDB is "
-        f"faster)\n\n{table(head, cells)}{note}"
+        f"**Columnar export, CPU time in ns per document** (`memory-only`, {count:,} documents)\n\n"
+        f"{table(head, cells, labels=2)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(
-        prog="bench.workloads.columns.columns", description=__doc__.split("\n")[0]
+        prog="python -m bench.workloads.columns.columns", description=__doc__.split("\n")[0]
     )
-    parser.add_argument("--count", type=int, default=COUNT, help="documents")
-    parser.add_argument("--rounds", type=int, default=ROUNDS)
+    parser.add_argument(
+        "--count", type=int, default=COUNT, help="number of documents (default: %(default)s)"
+    )
+    add_rounds(parser, ROUNDS)
     options = parser.parse_args(arguments)
     print(columns_table(measure(options.count, options.rounds), options.count))
 

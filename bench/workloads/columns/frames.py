@@ -1,9 +1,9 @@
-"""put_arrow of tables of pyarrow, polars, pandas and DuckDB: a million rows in a second are asked for.
+"""Measure put_arrow with tables from pyarrow, polars, pandas and DuckDB.
 
     python -m bench.workloads.columns.frames [--count N] [--rounds N] [--dir DIR]
 
-The rows have five fields, of which one is the id. Each round stores them in a new database. Times are
-medians by the clock, and include what a library needs to give its Arrow stream.
+The rows have five fields, one of which is the id. Each round loads a new database. The result is
+the median wall time, including the time that the library takes to produce its Arrow stream.
 """
 
 import time
@@ -14,7 +14,7 @@ from statistics import median
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import document, name_of
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
@@ -26,7 +26,7 @@ Source = Callable[[], Any]
 
 
 def sources(count: int) -> Iterator[tuple[str, Source]]:
-    """The same rows of each library that is installed. A result of DuckDB can be read once."""
+    """Yield the same rows from each installed library. A DuckDB result can be read only once."""
     import pyarrow
 
     rows = pyarrow.concat_tables(
@@ -50,7 +50,7 @@ def sources(count: int) -> Iterator[tuple[str, Source]]:
 
 def seconds(source: Source, count: int, mode: str, parent: Path | None) -> float:
     with (
-        data_folder(parent) as folder,
+        temporary_directory(parent) as folder,
         velocity.open(None if mode == "memory-only" else folder, storage_mode=mode) as db,
     ):
         users, data = db.create_collection("users"), source()
@@ -58,25 +58,25 @@ def seconds(source: Source, count: int, mode: str, parent: Path | None) -> float
         users.put_arrow(data, id_field="name")
         spent = time.perf_counter() - begun
         if len(users) != count or users[name_of(count - 1)].to_dict() != document(count - 1):
-            raise WrongAnswerError("put_arrow: the documents are not the rows")
+            raise WrongAnswerError("put_arrow: the documents differ from the rows")
     return spent
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--rounds", type=int, default=3)
+    add_rounds(parser, 3)
     options = parser.parse_args(arguments)
     rows = []
     for library, source in list(sources(options.count)):
-        say(f"frames: {library}")
+        progress(f"frames: {library}")
         for mode in MODES:
             each = (
                 seconds(source, options.count, mode, options.dir) for _ in range(options.rounds)
             )
             spent = median(each)
             rows.append([library, mode, f"{spent:.2f}", f"{options.count / spent:,.0f}"])
-    head = ["from", "into", "seconds", "rows/s"]
-    print(f"**`put_arrow`** of {options.count:,} rows of five fields\n\n{table(head, rows)}")
+    head = ["Source", "Storage mode", "Seconds", "Rows/s"]
+    print(f"**`put_arrow`** of {options.count:,} rows\n\n{table(head, rows, labels=2)}")
 
 
 if __name__ == "__main__":

@@ -1,10 +1,10 @@
-"""VelocityDB beside other databases in a Python process that have MongoDB's language, and beside loops.
+"""Compare VelocityDB with embedded databases that use MongoDB's query language, and with loops.
 
     python -m bench.workloads.documents.embedded [--count N] [--rounds N]
 
-Everything is in memory, and each answer ends as dicts or numbers. mongita and montydb have no `aggregate`:
-a loop groups what they find, which is what their users write. The loops are over a dict of dicts and
-know their question; the databases are given it as filters and updates.
+All data is in memory, and every result is converted to dicts or numbers. mongita and montydb have
+no `aggregate`, so a loop groups their results. The Python loops run over a dict of dicts and are
+written for each query, whereas the databases receive filters and updates.
 """
 
 from __future__ import annotations
@@ -16,18 +16,17 @@ from importlib.util import find_spec
 from typing import Any, Protocol
 
 import velocity
-from bench.harness.command import parser_for, say
+from bench.harness.command import Progress, add_rounds, parser_for, progress
 from bench.harness.data import STATES, Fields, Uniform, age_of, document, document_id
-from bench.harness.tables import microseconds, table, times
-from bench.harness.timing import Case, Samples, measure, ratio
+from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.harness.timing import Case, Samples, measure
 
-MOST = 10_000  # documents: a question to mongita or montydb takes a tenth of a second then
+MAX_COUNT = 10_000  # with more documents, the queries of mongita and montydb take too long
 FIRST = 10
-OURS = "velocity"
 
 
 class Store(Protocol):
-    """The questions, each about an age or a state."""
+    """The queries that every store implements."""
 
     def of_age(self, age: int) -> list[Fields]: ...
     def by_email(self, email: str) -> Fields: ...
@@ -48,7 +47,7 @@ def means_of(found: Iterable[Fields]) -> dict[str, float]:
 
 
 class Loops:
-    """A dict of dicts. What is found is copied, as a program must that changes it."""
+    """A dict of dicts. Results are copied, so that the caller could modify them."""
 
     def __init__(self, count: int) -> None:
         self.users = documents(count)
@@ -102,7 +101,7 @@ class Velocity:
 
 
 class LikePymongo:
-    """A collection with pymongo's calls."""
+    """A collection with pymongo's interface."""
 
     def __init__(self, users: Any, count: int) -> None:
         self.users = users
@@ -137,88 +136,84 @@ def mongita(count: int) -> Store:
 def montydb(count: int) -> Store:  # its create_index does nothing
     from montydb import MontyClient, set_storage
 
-    set_storage(":memory:", storage="memory", use_bson=True)  # else a second client is refused
+    set_storage(":memory:", storage="memory", use_bson=True)  # required for a second client
     users = MontyClient(":memory:").bench.users
-    users.drop()  # the process has one such memory
+    users.drop()  # all clients in a process share the storage
     return LikePymongo(users, count)
 
 
-OTHERS: dict[str, Callable[[int], Store]] = {"mongita": mongita, "montydb": montydb}
+PEERS: dict[str, Callable[[int], Store]] = {"mongita": mongita, "montydb": montydb}
 
-# Each question with its argument for a document's number, and what of the answer is compared.
-QUESTIONS: dict[str, tuple[Callable[[int], Any], Callable[[Store, Any], Any]]] = {
-    "find by a field (1.7 %)": (age_of, lambda s, age: len(s.of_age(age))),
-    "find_one by an indexed field": (
+# For each query: its argument for a document number, and a call that returns a value to verify.
+QUERIES: dict[str, tuple[Callable[[int], Any], Callable[[Store, Any], Any]]] = {
+    "`find`, 1.7% match": (age_of, lambda s, age: len(s.of_age(age))),
+    "`find_one`, indexed": (
         lambda n: document(n)["email"],
         lambda s, email: s.by_email(email)["age"],
     ),
-    f"find a quarter, sorted, limit {FIRST}": (
+    f"`find`, sorted, limit {FIRST}": (
         lambda n: STATES[n % 4],
         lambda s, state: sum(each["priority"] for each in s.first(state)),
     ),
-    "aggregate: means of groups": (
+    "`aggregate`, `$group`": (
         age_of,
         lambda s, age: round(1e6 * sum(s.means(age).values())),
     ),
-    "update_where, $inc (1.7 %)": (age_of, lambda s, age: s.visit(age)),
+    "`update_where`, `$inc`, 1.7% match": (age_of, lambda s, age: s.visit(age)),
 }
 
 
-def cases(title: str, stores: dict[str, Store], right: Store, count: int) -> list[Case]:
-    argument, ask = QUESTIONS[title]
+def cases(title: str, stores: dict[str, Store], reference: Store, count: int) -> list[Case]:
+    argument, query = QUERIES[title]
 
     def case(name: str, store: Store) -> Case:
         return Case(
             name,
             Uniform(count),
             lambda numbers: [argument(number) for number in numbers],
-            lambda arguments: sum(ask(store, each) for each in arguments),
-            lambda numbers: sum(ask(right, argument(number)) for number in numbers),
-            stretch=2,
+            lambda arguments: sum(query(store, each) for each in arguments),
+            lambda numbers: sum(query(reference, argument(number)) for number in numbers),
+            chunk=2,
         )
 
     return [case(name, store) for name, store in stores.items()]
 
 
 def measure_embedded(
-    count: int, rounds: int, block_s: float, say: Callable[[str], None]
+    count: int, rounds: int, block_s: float, progress: Progress
 ) -> dict[str, dict[str, Samples]]:
-    """Samples by question and store, of those that are installed."""
-    count = min(count, MOST)
+    """Return the samples by query and installed store."""
+    count = min(count, MAX_COUNT)
     results = {}
     with velocity.open() as db:
-        stores: dict[str, Store] = {OURS: Velocity(db, count), "loops": Loops(count)}
-        stores |= {name: make(count) for name, make in OTHERS.items() if find_spec(name)}
-        right = Loops(count)
-        for title in QUESTIONS:
-            say(f"embedded: {title}, {count} documents in {', '.join(stores)}")
-            results[title] = measure(cases(title, stores, right, count), rounds, block_s)
+        stores: dict[str, Store] = {VELOCITY: Velocity(db, count), "Python loop": Loops(count)}
+        stores |= {name: make(count) for name, make in PEERS.items() if find_spec(name)}
+        reference = Loops(count)
+        for title in QUERIES:
+            progress(f"embedded: {title}, {count} documents in {', '.join(stores)}")
+            results[title] = measure(cases(title, stores, reference, count), rounds, block_s)
     return results
 
 
-def embedded_table(results: dict[str, dict[str, Samples]], count: int) -> str:
+def embedded_table(results: dict[str, dict[str, Samples]], count: int, rounds: int) -> str:
     names = list(next(iter(results.values())))
     rows = []
     for title, samples in results.items():
-        ours = samples[OURS]
-        others = [
-            f"{microseconds(samples[name].cpu_median())} ({times(ratio(samples[name].cpu, ours.cpu))})"
-            for name in names[1:]
-        ]
-        rows.append([title, microseconds(ours.cpu_median()), *others])
+        ours = samples[VELOCITY].cpu
+        peers = (latency_cell(samples[name].cpu, ours) for name in names[1:])
+        rows.append([title, latency_cell(ours), *peers])
     return (
-        f"**Beside databases with MongoDB's language** ({min(count, MOST):,} documents in memory, CPU time "
-        "of a call in µs; in parentheses, how many times as long as VelocityDB)\n\n"
-        f"{table(['call', *names], rows)}"
+        f"**CPU time in µs per call** (`memory-only`, {min(count, MAX_COUNT):,} documents, "
+        f"{rounds} rounds)\n\n{table(['Call', *names], rows)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for(__spec__, __doc__, count=MOST)
-    parser.add_argument("--rounds", type=int, default=11)
+    parser = parser_for(__spec__, __doc__, count=MAX_COUNT)
+    add_rounds(parser, 11)
     options = parser.parse_args(arguments)
-    results = measure_embedded(options.count, options.rounds, 0.02, say)
-    print(embedded_table(results, options.count))
+    results = measure_embedded(options.count, options.rounds, 0.02, progress)
+    print(embedded_table(results, options.count, options.rounds))
 
 
 if __name__ == "__main__":

@@ -1,10 +1,10 @@
-"""The slow tail of single operations: while loading, and of reads beside a writer and compaction.
+"""Measure the tail latency of puts during loading, and of reads during writes and compaction.
 
     python -m bench.workloads.documents.latency [--count N] [--seconds S] [--dir DIRECTORY]
 
-The clock goes round every single call, once by wall time and once by the CPU time of the calling
-thread, in which neither waiting for a processor nor for the GIL counts, nor for a lock. Bare rows
-show what the machine itself does to a loop. Every row has a process of its own.
+Every call is timed by wall time and by the CPU time of the calling thread. CPU time excludes waits
+for a CPU, the GIL or a lock. The row without a store shows the noise of the machine itself. Each
+row runs in a separate process.
 """
 
 import itertools
@@ -15,27 +15,28 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import Say, data_folder, parser_for, say
+from bench.harness.baselines import PACKED, PLAIN
+from bench.harness.command import Progress, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import Fields, Uniform, document, document_id, pairs
 from bench.harness.isolated import isolated
-from bench.harness.stopwatch import Stopwatch, Tail
-from bench.harness.tables import table
+from bench.harness.stopwatch import TAIL_HEAD, Stopwatch, Tail
+from bench.harness.tables import VELOCITY, table
 from bench.harness.timing import WrongAnswerError, collector_off
 from bench.peers.dicts import DictOfDicts, DictOfPacked
 from bench.peers.velocitydb import Velocity
 
-STRETCH = 1_000
+CHUNK = 1_000
 MODES = ("memory-first", "persistent")
-BARE, DICTS, PACKED = "nothing but the clock", "dict of dicts", "dict + msgpack"
+BARE = "No store"
 
 
-def stretches(count: int) -> Iterator[list[tuple[str, Fields]]]:
-    for start in range(0, count, STRETCH):
-        yield list(pairs(range(start, min(start + STRETCH, count))))
+def chunks(count: int) -> Iterator[list[tuple[str, Fields]]]:
+    for start in range(0, count, CHUNK):
+        yield list(pairs(range(start, min(start + CHUNK, count))))
 
 
 class Nothing:
-    """A store that only counts: what is measured of it is the machine and the clocks."""
+    """A store that only counts, to measure the overhead of the machine and the clocks."""
 
     def __init__(self) -> None:
         self.puts = itertools.count()
@@ -53,24 +54,24 @@ class Nothing:
 def open_store(name: str, folder: Path) -> Any:
     if name in MODES:
         return Velocity(folder, name)
-    return {BARE: Nothing, DICTS: DictOfDicts, PACKED: DictOfPacked}[name]()
+    return {BARE: Nothing, PLAIN: DictOfDicts, PACKED: DictOfPacked}[name]()
 
 
 def load_one(name: str, count: int, folder: Path) -> Tail:
-    """Puts of new ids, one by one, from none to *count*."""
+    """Time *count* puts of new ids into an empty store."""
     watch = Stopwatch()
     peer = open_store(name, folder)
     with collector_off():
-        for documents in stretches(count):
+        for documents in chunks(count):
             watch.time(peer.put, documents)
     if peer.count() != count:
-        raise WrongAnswerError(f"{name}: {peer.count()} documents after loading {count}")
+        raise WrongAnswerError(f"{name}: expected {count} documents after loading")
     peer.close()
     return watch.tail()
 
 
 class Overwriter:
-    """A thread that puts existing documents without a pause, so that there is garbage to compact."""
+    """A thread that continuously overwrites documents, which triggers compaction."""
 
     def __init__(self, peer: Any, count: int) -> None:
         self.peer = peer
@@ -83,9 +84,9 @@ class Overwriter:
         put, revision = self.peer.put, 0
         while not self.stopping.is_set():
             revision += 1
-            for number in self.access.take(STRETCH):
+            for number in self.access.take(CHUNK):
                 put(document_id(number), document(number, revision))
-            self.writes += STRETCH
+            self.writes += CHUNK
 
     def __enter__(self) -> "Overwriter":
         self.thread.start()
@@ -96,11 +97,11 @@ class Overwriter:
         self.thread.join()
 
 
-def read_beside_writer(name: str, count: int, seconds: float, folder: Path) -> Tail:
-    """Reads of one field in one thread, while another overwrites and compaction follows."""
+def read_during_writes(name: str, count: int, seconds: float, folder: Path) -> Tail:
+    """Time reads of one field while another thread overwrites documents."""
     watch = Stopwatch()
     peer = open_store(name, folder)
-    for documents in stretches(count):
+    for documents in chunks(count):
         peer.put_batch(documents)
     peer.flush()
     access, get = Uniform(count), peer.get
@@ -111,54 +112,58 @@ def read_beside_writer(name: str, count: int, seconds: float, folder: Path) -> T
     with collector_off(), Overwriter(peer, count):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            watch.time(lambda id: get(id)["age"], [(document_id(n),) for n in access.take(STRETCH)])
+            watch.time(lambda id: get(id)["age"], [(document_id(n),) for n in access.take(CHUNK)])
         done = compactions()
     peer.close()
     return watch.tail(done)
 
 
 def measure(
-    count: int, beside: int, seconds: float, parent: Path | None, say: Say
+    count: int, read_count: int, seconds: float, parent: Path | None, progress: Progress
 ) -> dict[str, dict[str, Tail]]:
-    """*count* documents are loaded one by one; *beside* are read beside a writer."""
+    """Load *count* documents one by one, and read from *read_count* documents during writes."""
     loading, reading = {}, {}
     # No dict of dicts here: ten million documents in it take 4.5 GB.
     for name in (BARE, PACKED, *MODES):
-        say(f"latency: loading {count} documents, {name}")
-        with data_folder(parent) as folder:
+        progress(f"latency: loading {count} documents, {name}")
+        with temporary_directory(parent) as folder:
             loading[name] = isolated(load_one, name, count, folder)
-    for name in (DICTS, PACKED, *MODES):
-        say(f"latency: reads beside a writer, {name}")
-        with data_folder(parent) as folder:
-            reading[name] = isolated(read_beside_writer, name, beside, seconds, folder)
+    for name in (PLAIN, PACKED, *MODES):
+        progress(f"latency: reads during writes, {name}")
+        with temporary_directory(parent) as folder:
+            reading[name] = isolated(read_during_writes, name, read_count, seconds, folder)
     return {"loading": loading, "reading": reading}
 
 
 def latency_tables(tails: dict[str, dict[str, Tail]]) -> str:
-    times = ["median", "p99", "p99.9", "longest", "p99.9 CPU", "longest CPU"]
     loading, reading = tails["loading"], tails["reading"]
 
-    def named(name: str) -> list[str]:
-        return ["velocity", name] if name in MODES else [name, ""]
+    def label(name: str) -> str:
+        return f"{VELOCITY} `{name}`" if name in MODES else name
 
-    loads = [[*named(name), *tail.cells()] for name, tail in loading.items()]
-    reads = [[*named(name), *tail.cells(), str(tail.compactions)] for name, tail in reading.items()]
+    loads = [[label(name), *tail.cells()] for name, tail in loading.items()]
+    reads = [[label(name), *tail.cells(), str(tail.compactions)] for name, tail in reading.items()]
     calls = next(iter(loading.values())).calls
     return (
-        f"**Single puts while {calls:,} documents are loaded** (µs, every call timed; CPU: of the "
-        "calling thread, the scheduler's and the GIL's pauses left out)\n\n"
-        f"{table(['store', 'mode', *times], loads)}\n\n"
-        "**Single reads beside a thread that overwrites all the time, and compaction** (µs)\n\n"
-        f"{table(['store', 'mode', *times, 'compactions'], reads)}"
+        f"**Latency of `put` in µs while loading {calls:,} documents**\n\n"
+        f"{table(['Store', *TAIL_HEAD], loads)}\n\n"
+        "**Latency of `get` in µs during concurrent writes and compaction**\n\n"
+        f"{table(['Store', *TAIL_HEAD, 'Compactions'], reads)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, count=10_000_000)
-    parser.add_argument("--beside", type=int, default=1_000_000, help="documents of the reads")
-    parser.add_argument("--seconds", type=float, default=10, help="of reads beside a writer")
+    parser.add_argument(
+        "--read-count",
+        type=int,
+        default=1_000_000,
+        help="number of documents in the read benchmark (default: %(default)s)",
+    )
+    add_seconds(parser, 10, "the read benchmark")
     options = parser.parse_args(arguments)
-    print(latency_tables(measure(options.count, options.beside, options.seconds, options.dir, say)))
+    tails = measure(options.count, options.read_count, options.seconds, options.dir, progress)
+    print(latency_tables(tails))
 
 
 if __name__ == "__main__":

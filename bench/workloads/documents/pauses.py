@@ -1,10 +1,10 @@
-"""The longest single operations, told apart from what the scheduler did meanwhile.
+"""Measure the longest single operations, separated from scheduler delays.
 
     python -m bench.workloads.documents.pauses [--documents 2000000] [--mode memory-first]
 
-Two parts: single puts while the documents are loaded, and single gets while the same thread overwrites
-documents at random and compaction runs in the background. An operation during which the kernel took the processor
-away (ru_nivcsw) says nothing about the engine and is counted apart; its CPU time still does.
+First it times each put while loading. Then it times each get while the same thread overwrites
+random documents and compaction runs in the background. If the kernel preempts an operation
+(ru_nivcsw), the operation is counted separately and only its CPU time is recorded.
 """
 
 import argparse
@@ -19,7 +19,7 @@ from typing import Any
 import velocity
 from bench.harness.data import document, document_id
 
-STRETCH = 1_000  # operations whose arguments are built before they are timed
+CHUNK = 1_000  # operations whose arguments are built before they are timed
 
 
 class Pauses:
@@ -54,30 +54,31 @@ class Pauses:
 
 
 HEADER = """\
-| µs | p50 | p99 | p99.9 | p99.99 | longest | most CPU time | preempted |
+| Latency in µs | p50 | p99 | p99.9 | p99.99 | max | max CPU | Preempted |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |"""
 
 
 def loads(count: int) -> Iterator[list[tuple[Any, ...]]]:
-    for start in range(0, count, STRETCH):
-        end = min(start + STRETCH, count)
+    for start in range(0, count, CHUNK):
+        end = min(start + CHUNK, count)
         yield [(document_id(n), document(n)) for n in range(start, end)]
 
 
-def read_beside_writes(users: velocity.Collection, count: int) -> Pauses:
+def read_between_writes(users: velocity.Collection, count: int) -> Pauses:
     chance, pauses = random.Random(7), Pauses()
-    for revision in range(2 * count // STRETCH):
-        for n in chance.choices(range(count), k=STRETCH):
+    for revision in range(2 * count // CHUNK):
+        for n in chance.choices(range(count), k=CHUNK):
             users.put(document_id(n), document(n, revision))
-        ids = [(document_id(n),) for n in chance.choices(range(count), k=STRETCH // 4)]
+        ids = [(document_id(n),) for n in chance.choices(range(count), k=CHUNK // 4)]
         pauses.run(users.get, ids)
     return pauses
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
-    parser.add_argument("--documents", type=int, default=2_000_000)
-    parser.add_argument("--mode", default="memory-first")
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    add = parser.add_argument
+    add("--documents", type=int, default=2_000_000, help="documents to load (default: %(default)s)")
+    add("--mode", default="memory-first", help="storage mode (default: %(default)s)")
     options = parser.parse_args()
     gc.disable()
     with tempfile.TemporaryDirectory() as folder:
@@ -88,9 +89,9 @@ def main() -> None:
             for arguments in loads(options.documents):
                 pauses.run(users.put, arguments)
             print(HEADER)
-            print(pauses.row("put, while loading"), flush=True)
-            pauses = read_beside_writes(users, options.documents)
-            print(pauses.row("get, between writes, beside compaction"))
+            print(pauses.row("`put` while loading"), flush=True)
+            pauses = read_between_writes(users, options.documents)
+            print(pauses.row("`get` between writes, during compaction"))
             print(f"\n{database.stats().compactions} compactions")
 
 

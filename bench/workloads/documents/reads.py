@@ -1,18 +1,18 @@
-"""Rows of the ratio table that read: one document at a time, and a hundred."""
+"""The read operations that are compared with dicts: single documents and batches of 100."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from msgpack import unpackb
 
-from bench.harness.baselines import Packed, Plain
+from bench.harness.baselines import PACKED, PLAIN, Packed, Plain
 from bench.harness.data import Access, Hot, Uniform, Zipf
 from bench.harness.rows import Row, Stores, ages_of, batches_of, ids_of
+from bench.harness.tables import VELOCITY
 from bench.harness.timing import Case
 
-# Each reader below takes what holds the documents and returns a loop over ids that adds up the
-# ages: a field is read, and the sum tells whether it was the right one. What the loop calls is a
-# local name in each, so no case pays for a lookup that another does not.
+# Each reader takes a store and returns a loop that sums the ages of the given ids. The sum verifies
+# the reads. Every loop calls a local name, so that all cases pay for the same lookups.
 
 
 def read_plain(documents: Plain) -> Callable[[list[str]], int]:
@@ -94,34 +94,33 @@ def our_read(
         ids = ids_of(numbers)
         return batches_of(ids) if batched else ids
 
-    return Case("velocity", access, prepare, reader(collection), ages_of)
+    return Case(VELOCITY, access, prepare, reader(collection), ages_of)
 
 
 def plain_read(plain: Plain, access: Access) -> Case:
-    return Case("F1", access, ids_of, read_plain(plain), ages_of)
+    return Case(PLAIN, access, ids_of, read_plain(plain), ages_of)
 
 
 def packed_read(packed: Packed, access: Access) -> Case:
-    return Case("F2", access, ids_of, read_packed(packed), ages_of)
+    return Case(PACKED, access, ids_of, read_packed(packed), ages_of)
 
 
 def read_rows(stores: Stores) -> Iterator[Row]:
-    def row(title: str, mode: str, order: type[Access], reader: Any, batched: bool = False) -> Row:
-        # An order of its own for each case, all with the same seed: they read the same documents.
+    def row(
+        title: str, order: type[Access], reader: Any, batched: bool = False, detail: bool = False
+    ) -> Row:
+        # Each case has its own sequence with the same seed, so all read the same documents.
         cases = [
-            our_read(stores.collections[mode], order(stores.count), reader, batched),
+            *stores.each_mode(lambda users: our_read(users, order(stores.count), reader, batched)),
             plain_read(stores.plain, order(stores.count)),
             packed_read(stores.packed, order(stores.count)),
         ]
-        return Row(title, mode, cases)
+        return Row(title, cases, detail)
 
-    yield row("get, one field read, uniform", "memory-first", Uniform, read_field)
-    yield row("get, one field read, uniform", "persistent", Uniform, read_field)
-    yield row("get, one field read, zipf 0.99", "memory-first", Zipf, read_field)
-    yield row("get, one field read, zipf 0.99", "persistent", Zipf, read_field)
-    yield row("get, one field read, 64 hot", "memory-first", Hot, read_field)
-    yield row("get, one field read, 64 hot", "persistent", Hot, read_field)
-    yield row("get().to_dict(), uniform", "memory-first", Uniform, read_dict)
-    yield row("get().to_dict(), 64 hot", "memory-first", Hot, read_dict)
-    yield row("get_many of 100, one field each", "memory-first", Uniform, read_many, True)
-    yield row("get_many of 100, all to dicts", "memory-first", Uniform, read_many_dicts, True)
+    yield row("`get`, uniform", Uniform, read_field, detail=True)
+    yield row("`get`, Zipf 0.99", Zipf, read_field, detail=True)
+    yield row("`get`, 64 hot documents", Hot, read_field)
+    yield row("`get().to_dict()`", Uniform, read_dict)
+    yield row("`get().to_dict()`, 64 hot documents", Hot, read_dict)
+    yield row("`get_many(100)`", Uniform, read_many, batched=True)
+    yield row("`get_many(100)`, to dicts", Uniform, read_many_dicts, batched=True, detail=True)

@@ -1,11 +1,11 @@
-"""Two threads beside one: how much more the same calls get done.
+"""Compare the throughput of two threads with that of one.
 
     python -m bench.workloads.documents.threads [--count N] [--rounds N]
 
-Wall time, since threads that wait for each other use no CPU time. Other work on the machine would be in
-it, too, so short stretches are timed, each thread on a processor of its own, and only those count in which
-none of them had to wait for it. With the GIL only the parts of a batch that run without it can overlap;
-single calls are there to show what they lose.
+The clock is wall time, because a blocked thread uses no CPU time. To exclude other load on the
+machine, each thread is pinned to a CPU and runs short chunks. A chunk counts only if no thread had
+to wait for its CPU. With the GIL, only the parts of a batch that release it can run in parallel.
+Single calls are included to show the cost of contention.
 """
 
 import os
@@ -19,17 +19,17 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import Uniform, document, document_id, pairs
 from bench.harness.rows import ages_of, ids_of
 from bench.harness.tables import microseconds, table
 from bench.harness.timing import WrongAnswerError, collector_off
 from bench.workloads.documents.reads import read_field, read_many
 
-STRETCH = 5_000  # documents per thread: about a millisecond
-IN_A_ROW = 10  # stretches that the same threads do
-WAITED_MOST = 0.1  # of a stretch; waking up after another had the GIL is in it
-TRIES_MOST = 5  # times IN_A_ROW stretches until one counts; else the least disturbed one does
+CHUNK = 5_000  # documents per thread: about a millisecond
+CHUNKS_PER_TRY = 10
+MAX_WAIT = 0.1  # fraction of a chunk, including the wake-up after a wait for the GIL
+MAX_TRIES = 5  # if no chunk of these tries counts, the least disturbed one is used
 
 
 @dataclass
@@ -45,7 +45,7 @@ class Scaling:
 
 @dataclass
 class Work:
-    """What a thread does: arguments for document numbers, and a loop over them that adds up."""
+    """A thread's operation. *prepare* builds the arguments, and *run* is timed."""
 
     title: str
     prepare: Callable[[list[int]], Any]
@@ -62,8 +62,10 @@ def in_batches(size: int) -> Callable[[list[int]], list[list[str]]]:
 
 
 def works(collection: Any) -> list[Work]:
-    """What each loop calls is a name of its own: without a GIL threads that count references to the same
-    object wait for each other, whatever it does."""
+    """Return the operations. Each loop binds its own method object.
+
+    On a free-threaded build, threads that share an object contend for its reference count.
+    """
 
     def read_lazily(batches: list[list[str]]) -> int:
         get_many = collection.get_many
@@ -91,23 +93,23 @@ def works(collection: Any) -> list[Work]:
         return [(document_id(number), {"priority": number % 10}) for number in numbers]
 
     batches = [
-        Work(f"get_many of {size:,}, {title}", in_batches(size), run, expect)
+        Work(f"`get_many({size})`, {title}", in_batches(size), run, expect)
         for title, run, expect in (
-            ("nothing read", read_lazily, len),
+            ("no field read", read_lazily, len),
             ("one field each", lambda batches: read_many(collection)(batches), ages_of),
         )
         for size in (100, 1_000, 10_000)
     ]
     return [
         *batches,
-        Work("get, one field", ids_of, lambda ids: read_field(collection)(ids), ages_of),
-        Work("put, existing ids", documents, put, len),
-        Work("update, one field", priorities, update, len),
+        Work("`get`, one field", ids_of, lambda ids: read_field(collection)(ids), ages_of),
+        Work("`put`, existing ids", documents, put, len),
+        Work("`update`, one field", priorities, update, len),
     ]
 
 
 def processor_wait_ns() -> int:
-    """How long the calling thread has been ready and had no processor; 0 where no kernel says."""
+    """Return the time that this thread has waited for a CPU, or 0 if that is not available."""
     try:
         with open("/proc/thread-self/schedstat") as file:
             return int(file.read().split()[1])
@@ -115,37 +117,38 @@ def processor_wait_ns() -> int:
         return 0
 
 
-class Stretches:
-    """Threads that do the same work side by side, in stretches that all begin at once."""
+class Chunks:
+    """Threads that run the same operation concurrently, and start each chunk at the same time."""
 
     def __init__(self, work: Work, access: Uniform, threads: int, amount: int) -> None:
         self.work = work
         self.amount = amount
-        self.numbers = [[access.take(amount) for _ in range(IN_A_ROW)] for _ in range(threads)]
-        self.ready: list[list[int]] = [[] for _ in range(IN_A_ROW)]
+        self.numbers = [
+            [access.take(amount) for _ in range(CHUNKS_PER_TRY)] for _ in range(threads)
+        ]
+        self.ready: list[list[int]] = [[] for _ in range(CHUNKS_PER_TRY)]
         self.processors = sorted(os.sched_getaffinity(0))
-        # By thread and stretch: when it began and ended, and what it waited for a processor.
+        # By thread and chunk: the start, the end, and the time spent waiting for a CPU.
         self.times: list[list[tuple[int, int, int]]] = [[] for _ in range(threads)]
 
     def loop(self, place: int) -> None:
         threads = len(self.times)
         arguments = [self.work.prepare(own) for own in self.numbers[place]]
         os.sched_setaffinity(0, {self.processors[place % len(self.processors)]})
-        for stretch, argument in enumerate(arguments):
-            self.ready[stretch].append(place)
-            while len(self.ready[stretch]) < threads:  # a thread that slept here would begin late
+        for chunk, argument in enumerate(arguments):
+            self.ready[chunk].append(place)
+            while len(self.ready[chunk]) < threads:  # spins, since a blocked thread starts late
                 time.sleep(0)
             waited = processor_wait_ns()
             start = time.perf_counter_ns()
             answer = self.work.run(argument)
             end = time.perf_counter_ns()
             self.times[place].append((start, end, processor_wait_ns() - waited))
-            if answer != self.work.expect(self.numbers[place][stretch]):
-                raise WrongAnswerError(f"{self.work.title}: a thread has got a wrong answer")
+            if answer != self.work.expect(self.numbers[place][chunk]):
+                raise WrongAnswerError(f"{self.work.title}: a thread received a wrong result")
 
     def run(self) -> list[tuple[float, float]]:
-        """Of each stretch: the largest share of it that a thread waited for a processor, and wall
-        ns per document."""
+        """Return, per chunk, the fraction spent waiting for a CPU and the wall ns per document."""
         others = [
             threading.Thread(target=self.loop, args=(place,)) for place in range(1, len(self.times))
         ]
@@ -166,23 +169,23 @@ class Stretches:
 
 
 def undisturbed(work: Work, access: Uniform, threads: int, amount: int) -> float:
-    """Wall ns per document: the median of the stretches that count."""
+    """Wall ns per document: the median of the chunks that count."""
     results: list[tuple[float, float]] = []
-    for _ in range(TRIES_MOST):
-        results += Stretches(work, access, threads, amount).run()
-        counting = [elapsed for waited, elapsed in results if waited <= WAITED_MOST]
+    for _ in range(MAX_TRIES):
+        results += Chunks(work, access, threads, amount).run()
+        counting = [elapsed for waited, elapsed in results if waited <= MAX_WAIT]
         if counting:
             return statistics.median(counting)
     return min(results)[1]
 
 
 def measure(count: int, rounds: int, parent: Path | None) -> dict[str, Scaling]:
-    """By title and mode."""
+    """Return the results by operation and storage mode."""
     results: dict[str, Scaling] = {}
-    amount = min(STRETCH, 10 * count)
+    amount = min(CHUNK, 10 * count)
     for mode in ("memory-first", "persistent"):
         with (
-            data_folder(parent) as folder,
+            temporary_directory(parent) as folder,
             velocity.open(str(folder), storage_mode=mode) as database,
         ):
             users = database.create_collection("users")
@@ -204,21 +207,20 @@ def threads_table(results: dict[str, Scaling]) -> str:
         title, mode = key.split("/")
         medians = [microseconds(statistics.median(side)) for side in (scaling.one, scaling.two)]
         rows.append([title, mode, *medians, f"{scaling.scaling():.2f}×"])
-    head = ["calls", "mode", "one thread, µs/document", "two threads, µs/document", "scaling"]
+    head = ["Operation", "Storage mode", "One thread", "Two threads", "Scaling"]
     gil = getattr(sys, "_is_gil_enabled", lambda: True)()
     return (
-        f"**Two threads beside one** ({'with the GIL' if gil else 'free-threaded'}; wall time of "
-        f"stretches in which no thread was kept from its processor, or the least disturbed one; 2× "
-        f"would be perfect)\n\n"
-        f"{table(head, rows)}"
+        f"**Thread scaling, wall time in µs per document** "
+        f"({'with the GIL' if gil else 'free-threaded'}; 2× is linear scaling)\n\n"
+        f"{table(head, rows, labels=2)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--rounds", type=int, default=15)
+    add_rounds(parser, 15)
     options = parser.parse_args(arguments)
-    say(f"two threads: {options.count} documents")
+    progress(f"two threads: {options.count} documents")
     print(threads_table(measure(options.count, options.rounds, options.dir)))
 
 

@@ -1,18 +1,20 @@
-"""Rows of the ratio table that write: put, put_many, update, compare-and-swap and delete."""
+"""The write operations that are compared with dicts: puts, updates, swaps and deletes."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from msgpack import packb, unpackb
 
-from bench.harness.baselines import Packed, swap_packed, update_packed
+from bench.harness.baselines import PACKED, Packed, swap_packed, update_packed
 from bench.harness.data import Access, Fields, Fresh, Uniform, document, document_id, name_of
 from bench.harness.rows import Row, Stores, batches_of, ids_of
+from bench.harness.tables import VELOCITY
 from bench.harness.timing import Case
 
 
 class Written:
-    """Builds documents to write, and knows afterwards what the store must hold."""
+    """Builds the documents to write, and afterwards verifies that the store holds them."""
 
     def __init__(self, read: Callable[[str], Any]) -> None:
         self.read = read
@@ -39,7 +41,7 @@ def our_put(collection: Any, access: Access) -> Case:
         return len(pairs)
 
     written = Written(collection.get)
-    return Case("velocity", access, written.prepare, run, len, written.check)
+    return Case(VELOCITY, access, written.prepare, run, len, written.check)
 
 
 def our_put_many(collection: Any, access: Access) -> Case:
@@ -52,7 +54,7 @@ def our_put_many(collection: Any, access: Access) -> Case:
         return count
 
     written = Written(collection.get)
-    return Case("velocity", access, written.batches, run, len, written.check)
+    return Case(VELOCITY, access, written.batches, run, len, written.check)
 
 
 def packed_put(packed: Packed, access: Access) -> Case:
@@ -64,7 +66,7 @@ def packed_put(packed: Packed, access: Access) -> Case:
         return len(pairs)
 
     written = Written(lambda id: unpackb(packed[id]))
-    return Case("F3", access, written.prepare, run, len, written.check)
+    return Case(PACKED, access, written.prepare, run, len, written.check)
 
 
 def our_update(collection: Any, access: Access) -> Case:
@@ -78,7 +80,7 @@ def our_update(collection: Any, access: Access) -> Case:
     def check(numbers: list[int]) -> bool:
         return collection.get(document_id(numbers[-1]))["priority"] == 11
 
-    return Case("velocity", access, ids_of, run, len, check)
+    return Case(VELOCITY, access, ids_of, run, len, check)
 
 
 def packed_update(packed: Packed, access: Access) -> Case:
@@ -87,7 +89,7 @@ def packed_update(packed: Packed, access: Access) -> Case:
             update_packed(packed, id, {"priority": 11})
         return len(ids)
 
-    return Case("F4", access, ids_of, run, len)
+    return Case(PACKED, access, ids_of, run, len)
 
 
 def ids_and_names(numbers: list[int]) -> list[tuple[str, str]]:
@@ -95,7 +97,7 @@ def ids_and_names(numbers: list[int]) -> list[tuple[str, str]]:
 
 
 def our_swap(collection: Any, access: Access) -> Case:
-    """Nobody else writes, so each must succeed; the expected field is one that never changes."""
+    """Every swap must succeed, because the expected field never changes."""
     swap = collection.compare_and_swap
 
     def run(targets: list[tuple[str, str]]) -> int:
@@ -107,7 +109,7 @@ def our_swap(collection: Any, access: Access) -> Case:
     def check(numbers: list[int]) -> bool:
         return collection.get(document_id(numbers[-1]))["state"] == "done"
 
-    return Case("velocity", access, ids_and_names, run, len, check)
+    return Case(VELOCITY, access, ids_and_names, run, len, check)
 
 
 def packed_swap(packed: Packed, access: Access) -> Case:
@@ -117,11 +119,11 @@ def packed_swap(packed: Packed, access: Access) -> Case:
             successes += swap_packed(packed, id, {"name": name}, {"state": "done"})
         return successes
 
-    return Case("F4", access, ids_and_names, run, len)
+    return Case(PACKED, access, ids_and_names, run, len)
 
 
 def deleting(prepare: Callable[[list[int]], Any], batched: bool) -> Callable[[list[int]], Any]:
-    """Puts the documents that are to go, untimed; hands out their ids."""
+    """Return a `prepare` function that inserts the documents to delete and returns their ids."""
 
     def prepared(numbers: list[int]) -> Any:
         prepare(numbers)
@@ -146,7 +148,7 @@ def our_delete(collection: Any, access: Access, batched: bool = False) -> Case:
     def gone(numbers: list[int]) -> bool:
         return document_id(numbers[-1]) not in collection
 
-    return Case("velocity", access, deleting(put, batched), run, len, gone)
+    return Case(VELOCITY, access, deleting(put, batched), run, len, gone)
 
 
 def packed_delete(packed: Packed, access: Access) -> Case:
@@ -158,35 +160,29 @@ def packed_delete(packed: Packed, access: Access) -> Case:
             del packed[id]
         return len(ids)
 
-    return Case("F5", access, deleting(put, batched=False), run, len)
+    return Case(PACKED, access, deleting(put, batched=False), run, len)
 
 
 def write_rows(stores: Stores) -> Iterator[Row]:
-    packed = stores.packed
+    def row(title: str, our_case: Any, packed_case: Any, access: Any, detail: bool = True) -> Row:
+        cases = stores.each_mode(lambda users: our_case(users, access(users)))
+        return Row(title, [*cases, packed_case(stores.packed, access(stores.packed))], detail)
 
-    def uniform() -> Access:
+    def existing(store: Any) -> Access:
         return Uniform(stores.count)
 
-    for mode, ours in stores.collections.items():
-        # Beside a put of a whole packed document, and beside the same change of one.
-        for title, our_case, packed_case in (
-            ("update, one field", our_update, packed_update),
-            ("compare_and_swap, uncontended", our_swap, packed_swap),
-        ):
-            baselines = [packed_put(packed, uniform()), packed_case(packed, uniform())]
-            yield Row(title, mode, [our_case(ours, uniform()), *baselines])
-    for title, our_case in (("put", our_put), ("put_many of 100", our_put_many)):
-        for mode, ours in stores.collections.items():
-            cases = [our_case(ours, uniform()), packed_put(packed, uniform())]
-            yield Row(f"{title}, existing ids, uniform", mode, cases)
-            # Rows before this one have added documents: new ids begin where theirs ended.
-            cases = [our_case(ours, Fresh(len(ours))), packed_put(packed, Fresh(len(packed)))]
-            yield Row(f"{title}, new ids", mode, cases)
-    for title, batched in (("delete", False), ("delete_many of 100", True)):
-        for mode, ours in stores.collections.items():
-            # Numbers above all that were put: what a round puts, it deletes.
-            cases = [
-                our_delete(ours, Fresh(1_000 * stores.count), batched),
-                packed_delete(packed, Fresh(1_000 * stores.count)),
-            ]
-            yield Row(title, mode, cases)
+    def new(store: Any) -> Access:
+        """Start after the documents that earlier rows have added."""
+        return Fresh(len(store))
+
+    def unused(store: Any) -> Access:
+        """Start above all other rows. Each round inserts the documents that it deletes."""
+        return Fresh(1_000 * stores.count)
+
+    yield row("`update`, one field", our_update, packed_update, existing, detail=False)
+    yield row("`compare_and_swap`", our_swap, packed_swap, existing, detail=False)
+    for title, our_case in (("`put`", our_put), ("`put_many(100)`", our_put_many)):
+        yield row(f"{title}, existing ids", our_case, packed_put, existing)
+        yield row(f"{title}, new ids", our_case, packed_put, new)
+    yield row("`delete`", our_delete, packed_delete, unused)
+    yield row("`delete_many(100)`", partial(our_delete, batched=True), packed_delete, unused)

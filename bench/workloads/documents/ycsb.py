@@ -1,9 +1,9 @@
-"""The core workloads A to F of YCSB, on every store of every durability class.
+"""Run YCSB's core workloads A to F on every store.
 
-    python -m bench.workloads.documents.ycsb [--count N] [--rounds N] [--block-ms MS] [--workloads ABCDEF]
+    python -m bench.workloads.documents.ycsb [--count N] [--rounds N] [--workloads ABCDEF]
 
-Documents have five fields, requests follow the benchmark's own distributions (zipf.py), and an
-update changes one field. Stores of bytes read, unpack, change, pack and put for that.
+Documents have five fields, and requests follow YCSB's distributions (zipf.py). An update changes
+one field, so a store of bytes must read, decode, modify, encode and write the document.
 """
 
 import statistics
@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import Say, parser_for, say
+from bench.harness.command import Progress, add_rounds, parser_for, progress
 from bench.harness.tables import microseconds, table
 from bench.harness.timing import percentile
 from bench.peers.compare import Process, each_class
@@ -25,7 +25,7 @@ ALL = "".join(WORKLOADS)
 
 @dataclass
 class Mixed:
-    """What was measured of one store in one workload."""
+    """The measurements of one store in one workload."""
 
     rates: list[float] = field(default_factory=list)  # operations per second, one item per round
     latencies: list[int] = field(default_factory=list)  # ns
@@ -44,11 +44,11 @@ class Mixed:
 @dataclass
 class Outcome:
     mixes: dict[str, Mixed]
-    sizes: dict[str, int] = field(default_factory=dict)  # bytes, and documents, at the end
+    sizes: dict[str, int] = field(default_factory=dict)  # memory and disk bytes at the end
 
 
-def _can(process: Process, workload: str) -> bool:
-    return "scan" not in WORKLOADS[workload].shares or process.ask("ordered")
+def _supports(process: Process, workload: str) -> bool:
+    return "scan" not in WORKLOADS[workload].shares or process.request("ordered")
 
 
 def measure(
@@ -57,25 +57,27 @@ def measure(
     rounds: int,
     block_s: float,
     parent: Path | None,
-    say: Say,
+    progress: Progress,
     workloads: str = ALL,
 ) -> dict[str, Outcome]:
-    """D and E insert, so that the later workloads find more documents than *count*."""
+    """D and E insert documents, so later workloads run on more than *count*."""
     outcomes: dict[str, Outcome] = {}
-    for durability, stores in each_class(variants, count, parent, say):
+    for durability, stores in each_class(variants, count, parent, progress):
         outcomes |= {key: Outcome({}) for key in stores}
         for name in workloads:
-            able = {key: process for key, (process, _) in stores.items() if _can(process, name)}
-            say(f"YCSB {name}, {durability}: {len(able)} stores, {rounds} rounds")
+            able = {
+                key: process for key, (process, _) in stores.items() if _supports(process, name)
+            }
+            progress(f"YCSB {name}, {durability}: {len(able)} stores, {rounds} rounds")
             for key in able:
                 outcomes[key].mixes[name] = Mixed()
             for number in range(rounds + 1):
                 for key, process in able.items():
-                    block = process.ask("mix", workload=name, seconds=block_s)
-                    if number:  # the first warms up
+                    block = process.request("mix", workload=name, seconds=block_s)
+                    if number:  # the first round is a warm-up
                         outcomes[key].mixes[name].add(block)
         for key, (process, _) in stores.items():
-            outcomes[key].sizes = process.ask("sizes")
+            outcomes[key].sizes = process.request("sizes")
     return outcomes
 
 
@@ -83,11 +85,10 @@ def tables(outcomes: dict[str, Outcome]) -> str:
     names = list(dict.fromkeys(name for outcome in outcomes.values() for name in outcome.mixes))
     mixes = "; ".join(f"{name}: {WORKLOADS[name].title}" for name in names)
     parts = [
-        f"**YCSB** (per cent: {mixes}; requests by scrambled Zipf 0.99). Each cell: thousand "
-        "operations per second · median µs · p99 µs of single operations. Empty: the store has no "
-        "ordered scan."
+        f"**YCSB** (percentages: {mixes}). Each cell shows thousands of ops/s · p50 in µs · p99 in "
+        "µs. A cell is empty if the store has no ordered scan."
     ]
-    head = ["store", "settings", *names, "memory MB", "disk MB"]
+    head = ["Store", *names, "Memory, MB", "Disk, MB"]
     for durability, meaning in DURABILITY.items():
         rows: list[list[str]] = []
         for key, outcome in outcomes.items():
@@ -98,28 +99,29 @@ def tables(outcomes: dict[str, Outcome]) -> str:
                 sizes = outcome.sizes
                 disk = f"{sizes['disk'] / 1e6:.0f}" if sizes["disk"] else ""
                 memory = f"{sizes['private'] / 1e6:.0f}"
-                rows.append([variant.name, variant.settings, *cells, memory, disk])
+                rows.append([variant.label, *cells, memory, disk])
         if rows:
-            parts.append(f"Durability *{durability}*: {meaning}.\n\n{table(head, rows)}")
+            parts.append(f"Durability: {meaning.lower()}.\n\n{table(head, rows)}")
     return "\n\n".join(parts)
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="blocks per store and workload")
-    parser.add_argument("--block-ms", type=float, default=200, help="wall time of one block")
-    parser.add_argument("--workloads", default=ALL, help=f"some of {ALL}")
+    add_rounds(parser, 5)
+    add = parser.add_argument
+    add("--block-ms", type=float, default=200, help="duration of one block (default: %(default)s)")
+    add("--workloads", default=ALL, help="letters of the workloads to run (default: %(default)s)")
     add_stores(parser)
     options = parser.parse_args(arguments)
     if not options.workloads or set(options.workloads) - set(ALL):
-        parser.error(f"--workloads: some of {ALL}")
+        parser.error(f"--workloads must consist of the letters {ALL}, got {options.workloads!r}")
     outcomes = measure(
         variants_of(options.stores),
         options.count,
         options.rounds,
         options.block_ms / 1e3,
         options.dir,
-        say,
+        progress,
         options.workloads,
     )
     print(tables(outcomes))

@@ -5,7 +5,7 @@
 The owner shares the directory, holds all documents in memory and overwrites them at a given rate. A
 new process opens the directory read-only and reads a document. Then the owner is killed, and the
 time is measured until another sharing process's write is acknowledged. Both are also measured with
-1 % of the documents. Four million documents take about 500 MB.
+1% of the documents. Four million documents take about 500 MB.
 """
 
 import itertools
@@ -16,7 +16,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document, pairs
 from bench.harness.isolated import isolated
 from bench.harness.tables import table
@@ -24,7 +24,7 @@ from bench.workloads.processes.read_only import RATE
 
 BATCH = 10_000
 SECONDS = 2.0  # of writes before the other processes start
-RATES = {f"{RATE:,} a second": RATE, "at full speed": float("inf")}
+RATES = {f"{RATE:,} ops/s": RATE, "full speed": float("inf")}
 
 
 def resident_mb() -> float:
@@ -89,13 +89,13 @@ def measure_failover(
 ) -> list[list[str]]:
     """Return a row for each write rate of the owner: medians, with maximums in parentheses."""
     rows = []
-    with data_folder(parent) as folder:
+    with temporary_directory(parent) as folder:
         with velocity.open(str(folder)) as database:
             users = database.create_collection("users")
             for at in range(0, count, BATCH):
                 users.put_many(pairs(range(at, min(at + BATCH, count))))
         for title, rate in RATES.items():
-            say(f"failover: {count} documents, writes {title}")
+            progress(f"failover: {count} documents, writing at {title}")
             sizes, *times = zip(
                 *(one_round(str(folder), count, rate, seconds) for _ in range(rounds))
             )
@@ -106,16 +106,16 @@ def measure_failover(
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, 4_000_000)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=SECONDS, help="of writes in each round")
+    add_rounds(parser, 3)
+    add_seconds(parser, SECONDS, "the writes in each round")
     options = parser.parse_args(arguments)
     rows = [
         row
         for count in (options.count // 100, options.count)
         for row in measure_failover(count, options.rounds, options.seconds, options.dir)
     ]
-    head = ["documents", "the owner writes", "its MB", "read-only open, s", "failover, s"]
-    print(f"**Read-only open and failover** (median; maximum)\n\n{table(head, rows)}")
+    head = ["Documents", "Write rate", "Owner's memory, MB", "Read-only open", "Failover"]
+    print(f"**Read-only open and failover in seconds**, p50 (max)\n\n{table(head, rows, labels=2)}")
 
 
 if __name__ == "__main__":

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import Access, Hot, Uniform, document, pairs
 from bench.harness.isolated import isolated
 from bench.harness.rows import ages_of, ids_of
-from bench.harness.tables import microseconds, table, times
+from bench.harness.tables import format_ratio, microseconds, table
 from bench.harness.timing import Case, measure, percentile, ratio
 from bench.workloads.documents.reads import read_field
 
@@ -109,7 +109,7 @@ def measure_reads(
         try:
             from bench.peers.lmdb import Lmdb
         except ImportError:
-            say("read-only processes: LMDB is not installed")
+            progress("read-only processes: LMDB is not installed")
         else:
             peer = Lmdb(folder / "lmdb", sync=False)
             stack.callback(peer.close)
@@ -127,7 +127,7 @@ def measure_reads(
 
 
 def measure_readers(count: int, rounds: int, block_s: float, parent: Path | None) -> dict[str, Any]:
-    with data_folder(parent) as folder, owner_of(folder / "data", count) as pipe:
+    with temporary_directory(parent) as folder, owner_of(folder / "data", count) as pipe:
         sizes = [isolated(open_read_only, str(folder / "data")) for _ in range(3)]
         with velocity.open(str(folder / "data"), read_only=True) as reader:
             seen = visibility_delays(reader, pipe)
@@ -147,24 +147,25 @@ def readers_table(results: dict[str, Any], count: int) -> str:
     for title, found in results["reads"].items():
         for name in ("read-only", "owner", "LMDB"):
             if name in found:
-                over = times(found[f"{name} over read-only"])
-                rows.append([f"get, one field, {title}", name, microseconds(found[name]), over])
-    head = ["operation", "who", "µs", "relative to read-only"]
+                over = format_ratio(found[f"{name} over read-only"])
+                rows.append([f"`get`, {title}", name, microseconds(found[name]), over])
+    head = ["Operation", "Reader", "CPU time, µs", "Relative to read-only"]
     seen = results["seen"]
     return (
-        f"**Reading beside the owner** ({count:,} compacted documents; CPU time)\n\n"
-        f"{table(head, rows)}\n\n"
-        f"At {RATE:,} writes/s a write is visible after {seen[0.5] / 1e6:.1f} ms, p99 "
-        f"{seen[0.99] / 1e6:.1f} ms. Opening takes {results['open']:.2f} s. {READERS} read-only processes with "
-        f"`cache_size={SMALL_CACHE}` have {READERS * results['private'] / 2**20:.0f} MB of private memory."
+        f"**Read-only processes** ({count:,} compacted documents)\n\n"
+        f"{table(head, rows, labels=2)}\n\n"
+        f"At {RATE:,} writes/s, a write is visible after {seen[0.5] / 1e6:.1f} ms (p50) and "
+        f"{seen[0.99] / 1e6:.1f} ms (p99). Opening takes {results['open']:.2f} s. "
+        f"{READERS} read-only processes with `cache_size={SMALL_CACHE}` use "
+        f"{READERS * results['private'] / 2**20:.0f} MB of private memory."
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--rounds", type=int, default=9)
+    add_rounds(parser, 9)
     options = parser.parse_args(arguments)
-    say(f"read-only processes: {options.count} documents")
+    progress(f"read-only processes: {options.count} documents")
     results = measure_readers(options.count, options.rounds, 0.02, options.dir)
     print(readers_table(results, options.count))
 

@@ -1,197 +1,41 @@
-"""Shared and served databases beside redis-server over a unix socket, in one run.
+"""Compare shared and served databases with Redis, on the same transport.
 
-    python -m bench.workloads.processes.served [--rounds N] [--seconds S]
+    python -m bench.workloads.processes.served [--rounds N] [--seconds S] [--dir DIRECTORY]
 
-Redis is asked by redis-py with hiredis, and keeps msgpack. Ours keeps a log. `shared` opens the directory
-with share=True beside its owner, `TCP` asks the same process over 127.0.0.1, and `TLS` with certificates. Results are dicts, and what is written was made before.
-One caller: the median time of a call, in rounds that take turns, and the processor time that both sides take for one,
-which is the better measure on a machine that has other work. Eight processes: calls in a second. A figure is the median of the rounds;
-in parentheses, how many times as quick as Redis, or as many, of the same round.
+It measures the latency of one client, and the throughput of eight client processes. Reads return
+dicts, and the documents to write are built in advance. The CPU time of a call includes the
+server's, which makes it the better measure on a busy machine.
 """
 
-from __future__ import annotations
-
-import argparse
 import multiprocessing
 import socket
-import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
+from statistics import median
 
-import msgpack
-
-import velocity
+from bench.harness.charts import Chart
+from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
+from bench.harness.tables import VELOCITY, latency_cell, microseconds, table, throughput_cell
 from bench.harness.timing import percentile
-from velocity.py.cli.admin.certificates import make_certificates
+from bench.peers.registry import UNAVAILABLE
+from bench.workloads.processes.servers import (
+    COUNT,
+    HOST,
+    OPERATIONS,
+    TRANSPORTS,
+    Endpoint,
+    Servers,
+    load,
+)
 
-COUNT = 10_000  # documents
 CLIENTS = 8
-MANY = 100
-SWAP = """
-local there = cmsgpack.unpack(redis.call('GET', KEYS[1]))
-local wanted, value = cmsgpack.unpack(ARGV[1]), cmsgpack.unpack(ARGV[2])
-for name, each in pairs(wanted) do if there[name] ~= each then return 0 end end
-for name, each in pairs(value) do there[name] = each end
-redis.call('SET', KEYS[1], cmsgpack.pack(there))
-return 1
-"""
-
-Call = Callable[[int], object]
-
-
-DOCUMENTS = [
-    {
-        "name": f"User {n}",
-        "age": n % 90,
-        "email": f"u{n}@example.org",
-        "state": "waiting",
-        "priority": n,
-    }
-    for n in range(COUNT)
-]
-IDS = [f"u{n}" for n in range(COUNT)]
-PAIRS = list(zip(IDS, DOCUMENTS))
-OWNER = """
-import sys, threading, velocity
-db = velocity.open(sys.argv[1], share=True)
-db.create_collection("users")
-for tls in None, velocity.TLSConfig(*sys.argv[2:]):
-    print(velocity.serve(db, "127.0.0.1:0", tls=tls).addresses[0], flush=True)
-computes = threading.Event()
-def listen():
-    for line in sys.stdin:
-        computes.set() if line == "compute\\n" else computes.clear()
-threading.Thread(target=listen, daemon=True).start()
-while computes.wait():
-    sum(range(1000))
-"""
-
-
-def some(items: list[Any], n: int) -> list[Any]:
-    at = n % (COUNT - MANY)
-    return items[at : at + MANY]
-
-
-def redis_calls(address: str) -> dict[str, Call]:
-    import redis
-
-    client = redis.Redis(unix_socket_path=address, single_connection_client=True)
-    swap = client.register_script(SWAP)
-    pack, unpack = msgpack.packb, msgpack.unpackb
-    return {
-        "get": lambda n: unpack(client.get(IDS[n % COUNT])),
-        "put": lambda n: client.set(IDS[n % COUNT], pack(DOCUMENTS[n % COUNT])),
-        "compare_and_swap": lambda n: swap(
-            [IDS[n % COUNT]], [pack({"state": "waiting"}), pack({"age": n % 90})]
-        ),
-        "get_many of 100": lambda n: [unpack(each) for each in client.mget(some(IDS, n))],
-        "put_many of 100": lambda n: client.mset(
-            {id: pack(fields) for id, fields in some(PAIRS, n)}
-        ),
-    }
-
-
-def certificates(directory: str) -> list[str]:
-    """As TLSConfig takes them."""
-    return [f"{directory}/{name}" for name in ("ca.pem", "both.pem", "both.key")]
-
-
-def shared_calls(directory: str) -> dict[str, Call]:
-    return our_calls(velocity.open(directory, share=True))
-
-
-def tcp_calls(address: str) -> dict[str, Call]:
-    return our_calls(velocity.connect(address))
-
-
-def tls_calls(address: str) -> dict[str, Call]:
-    """address: HOST:PORT, a space, and the directory of the certificates."""
-    address, _, directory = address.partition(" ")
-    return our_calls(velocity.connect(address, tls=velocity.TLSConfig(*certificates(directory))))
-
-
-def our_calls(db: Any) -> dict[str, Call]:
-    users = db.collection("users")
-    return {
-        "get": lambda n: users[IDS[n % COUNT]].to_dict(),
-        "put": lambda n: users.put(IDS[n % COUNT], DOCUMENTS[n % COUNT]),
-        "compare_and_swap": lambda n: users.compare_and_swap(
-            IDS[n % COUNT], {"state": "waiting"}, {"age": n % 90}
-        ),
-        "get_many of 100": lambda n: [
-            each.to_dict() for each in users.get_many(some(IDS, n)) if each
-        ],
-        "put_many of 100": lambda n: users.put_many(some(PAIRS, n)),
-    }
-
-
-STORES = {"Redis": redis_calls, "shared": shared_calls, "TCP": tcp_calls, "TLS": tls_calls}
-
-
-class Servers:
-    """Both running, and how to reach them."""
-
-    def __init__(self, directory: str, ending: ExitStack) -> None:
-        socket = f"{directory}/redis.sock"
-        command = ["redis-server", "--port", "0", "--save", "", "--unixsocket", socket]
-        redis = subprocess.Popen(command, stdout=subprocess.DEVNULL, cwd=directory)
-        make_certificates(directory, {"both": ["127.0.0.1"]})
-        self.owner = subprocess.Popen(
-            [sys.executable, "-c", OWNER, f"{directory}/data", *certificates(directory)],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        for process in (redis, self.owner):
-            ending.enter_context(process)
-            ending.callback(process.terminate)
-        assert self.owner.stdout
-        tcp, tls = (self.owner.stdout.readline().strip() for _ in range(2))
-        while not Path(socket).exists():
-            assert redis.poll() is None, "redis-server did not start"
-            time.sleep(0.01)
-        self.addresses = {
-            "Redis": socket,
-            "shared": f"{directory}/data",
-            "TCP": tcp,
-            "TLS": f"{tls} {directory}",
-        }
-        self.pids = dict.fromkeys(STORES, self.owner.pid) | {"Redis": redis.pid}
-
-    @contextmanager
-    def computing(self) -> Iterator[None]:
-        """The owner's main thread keeps its interpreter meanwhile."""
-        assert self.owner.stdin
-        for line in ("compute\n", "rest\n"):
-            self.owner.stdin.write(line)
-            self.owner.stdin.flush()
-            if line == "compute\n":
-                yield
-
-
-def call_ns(call: Call, seconds: float) -> list[int]:
-    """How long each call takes, in order of length."""
-    times, end, n = [], time.perf_counter() + seconds, 0
-    while time.perf_counter() < end:
-        begun = time.perf_counter_ns()
-        call(n)
-        times.append(time.perf_counter_ns() - begun)
-        n += 7
-    return sorted(times)
-
-
-def cpu_us(pid: int) -> float:
-    """Processor time of a process so far, with all its threads."""
-    files = Path(f"/proc/{pid}/task").glob("*/schedstat")
-    return sum(int(file.read_text().split()[0]) for file in files) / 1000
-
-
+STEP = 7  # between the documents of consecutive calls
 ECHO = """
 import socket
 with socket.create_server(("127.0.0.1", 0)) as server:
@@ -202,136 +46,176 @@ with socket.create_server(("127.0.0.1", 0)) as server:
             client.send(data)
 """
 
+# One figure per round, by operation, transport and store.
+Figures = dict[str, dict[str, dict[str, list[float]]]]
 
-def echo_us(seconds: float) -> float:
-    """What the kernel alone takes for a call over TCP: 100 bytes there and back."""
-    with subprocess.Popen(
-        [sys.executable, "-c", ECHO], stdout=subprocess.PIPE, text=True
-    ) as server:
-        assert server.stdout
-        with socket.create_connection(("127.0.0.1", int(server.stdout.readline()))) as client:
+
+@dataclass
+class Results:
+    rounds: int
+    p50: Figures = field(default_factory=dict)  # ns
+    cpu: Figures = field(default_factory=dict)  # ns of the client and the server
+    busy_p99: Figures = field(default_factory=dict)  # ns, while the owner runs Python code
+    throughput: Figures = field(default_factory=dict)  # calls per second
+    echo: float = 0  # ns
+
+
+def record(figures: Figures, operation: str, endpoint: Endpoint, value: float) -> None:
+    stores = figures.setdefault(operation, {}).setdefault(endpoint.transport, {})
+    stores.setdefault(endpoint.store, []).append(value)
+
+
+def latencies(call: Callable[[int], object], seconds: float) -> list[int]:
+    """Repeat a call for *seconds*, at least once, and return the nanoseconds of each."""
+    found, clock = [], time.perf_counter_ns
+    end = clock() + seconds * 1e9
+    while not found or clock() < end:
+        number = len(found) * STEP
+        start = clock()
+        call(number)
+        found.append(clock() - start)
+    return found
+
+
+def cpu_ns(pid: int) -> int:
+    """Return the CPU time that this process and the server *pid* have used, with all threads."""
+    files = Path(f"/proc/{pid}/task").glob("*/schedstat")
+    return time.process_time_ns() + sum(int(file.read_text().split()[0]) for file in files)
+
+
+def echo_ns(seconds: float) -> float:
+    """Return the p50 of a 100-byte round trip over TCP, without a database."""
+    with subprocess.Popen([sys.executable, "-c", ECHO], stdout=subprocess.PIPE) as server:
+        with socket.create_connection((HOST, int(server.stdout.readline()))) as client:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            times = call_ns(lambda _: (client.send(bytes(100)), client.recv(200)), seconds)
-    return statistics.median(times) / 1000
+            return median(latencies(lambda _: (client.send(bytes(100)), client.recv(200)), seconds))
 
 
-def call_us(call: Call, pid: int, seconds: float) -> float:
-    """Processor time of a call, here and in the server."""
-    begun, end, n = time.process_time() * 1e6 + cpu_us(pid), time.perf_counter() + seconds, 0
-    while time.perf_counter() < end:
-        call(n * 7)
-        n += 1
-    return (time.process_time() * 1e6 + cpu_us(pid) - begun) / n
+def run_client(endpoints: list[Endpoint], pipe: Connection) -> None:
+    """For each task from the pipe, report the number of calls made in the task's time window."""
+    with ExitStack() as stack:
+        calls = {endpoint: endpoint.connect(stack) for endpoint in endpoints}
+        pipe.send("ready")
+        while task := pipe.recv():
+            endpoint, operation, start, end = task
+            call, made = calls[endpoint][operation], 0
+            time.sleep(max(0, start - time.monotonic()))
+            while not made or time.monotonic() < end:
+                call(made * STEP)
+                made += 1
+            pipe.send(made)
 
 
-def work(store: str, address: str, tasks: Any, results: Any) -> None:
-    """One of the eight processes: for each task, how many calls it made until the moment given."""
-    calls = STORES[store](address)
-    results.put(0)
-    while task := tasks.get():
-        row, begin, end = task
-        call, made = calls[row], 0
-        while time.monotonic() < begin:
-            time.sleep(0.001)
-        while time.monotonic() < end:
-            call(made * 7)
-            made += 1
-        results.put(made)
+class Clients:
+    """Client processes that make calls concurrently. *stack* stops them."""
 
-
-class Crowd:
-    """Eight clients of one store."""
-
-    def __init__(self, store: str, address: str) -> None:
+    def __init__(self, endpoints: list[Endpoint], stack: ExitStack) -> None:
         context = multiprocessing.get_context("spawn")
-        self._queues = [context.Queue() for _ in range(CLIENTS)]
-        self._results = context.Queue()
-        self._processes = [
-            context.Process(target=work, args=(store, address, queue, self._results), daemon=True)
-            for queue in self._queues
-        ]
-        for process in self._processes:
+        self._pipes = []
+        for _ in range(CLIENTS):
+            pipe, child_end = context.Pipe()
+            process = context.Process(target=run_client, args=(endpoints, child_end))
             process.start()
-        for _ in self._processes:
-            self._results.get()
+            child_end.close()
+            stack.callback(process.join)
+            stack.callback(pipe.send, None)
+            self._pipes.append(pipe)
+        for pipe in self._pipes:
+            pipe.recv()
 
-    def rate(self, row: str, seconds: float) -> float:
-        """Calls in a second, of all together."""
-        begin = time.monotonic() + 0.05
-        for queue in self._queues:
-            queue.put((row, begin, begin + seconds))
-        return sum(self._results.get() for _ in self._queues) / seconds
-
-    def close(self) -> None:
-        for queue in self._queues:
-            queue.put(None)
-        for process in self._processes:
-            process.join()
+    def throughput(self, endpoint: Endpoint, operation: str, seconds: float) -> float:
+        start = time.monotonic() + 0.02  # lets all clients start at the same time
+        for pipe in self._pipes:
+            pipe.send((endpoint, operation, start, start + seconds))
+        return sum(pipe.recv() for pipe in self._pipes) / (time.monotonic() - start)
 
 
-Row = tuple[str, list[dict[str, float]]]  # what it is, and for each round the figure of each store
+def measure(rounds: int, seconds: float, parent: Path | None) -> Results:
+    results = Results(rounds)
+    with temporary_directory(parent) as folder, ExitStack() as stack:
+        servers = Servers(folder, stack, with_redis="Redis" not in UNAVAILABLE)
+        calls = {endpoint: endpoint.connect(stack) for endpoint in servers.endpoints}
+        for each in calls.values():
+            load(each)
+        interleaved = servers.endpoints * rounds
+        progress("served: one client")
+        for operation in OPERATIONS:
+            for endpoint in interleaved:
+                before = cpu_ns(endpoint.pid)
+                found = latencies(calls[endpoint][operation], seconds)
+                used = cpu_ns(endpoint.pid) - before
+                record(results.p50, operation, endpoint, median(found))
+                record(results.cpu, operation, endpoint, used / len(found))
+        with servers.busy_owner():
+            for endpoint in interleaved:
+                found = latencies(calls[endpoint]["get"], seconds)
+                record(results.busy_p99, "get", endpoint, percentile(found, 0.99))
+        progress(f"served: {CLIENTS} clients")
+        clients = Clients(servers.endpoints, stack)
+        for operation in OPERATIONS:
+            for endpoint in interleaved:
+                rate = clients.throughput(endpoint, operation, seconds)
+                record(results.throughput, operation, endpoint, rate)
+    results.echo = echo_ns(seconds)
+    return results
 
 
-def measure(rounds: int, seconds: float) -> Iterator[Row]:
-    with tempfile.TemporaryDirectory(prefix="served") as directory, ExitStack() as ending:
-        servers = Servers(directory, ending)
-        calls = {name: connect(servers.addresses[name]) for name, connect in STORES.items()}
-        for name in ("Redis", "shared"):
-            for n in range(0, COUNT, MANY):
-                calls[name]["put_many of 100"](n)
-            calls[name]["put_many of 100"](COUNT - MANY - 1)
-            calls[name]["put"](COUNT - 1)
-
-        def in_turns(figure: Callable[[str, str], float], row: str) -> list[dict[str, float]]:
-            return [{name: figure(name, row) for name in STORES} for _ in range(rounds)]
-
-        def median_us(name: str, row: str) -> float:
-            return statistics.median(call_ns(calls[name][row], seconds)) / 1000
-
-        def p99_us(name: str, row: str) -> float:
-            return percentile(call_ns(calls[name][row], seconds), 0.99) / 1000
-
-        def processors_us(name: str, row: str) -> float:
-            return call_us(calls[name][row], servers.pids[name], seconds)
-
-        for row in calls["Redis"]:
-            yield f"one caller, µs: {row}", in_turns(median_us, row)
-            yield f"one caller, µs of processors: {row}", in_turns(processors_us, row)
-        with servers.computing():
-            yield "one caller, µs: get, p99 while the owner computes", in_turns(p99_us, "get")
-        crowds = {name: Crowd(name, servers.addresses[name]) for name in STORES}
-
-        def rate(name: str, row: str) -> float:
-            return crowds[name].rate(row, seconds)
-
-        for row in calls["Redis"]:
-            yield f"{CLIENTS} clients, calls/s: {row}", in_turns(rate, row)
-        for crowd in crowds.values():
-            crowd.close()
-
-
-def cells(row: str, rounds: list[dict[str, float]]) -> Iterator[str]:
-    """The medians, beside Redis."""
-    slower = row.startswith("one")  # a time; else a rate
-    for name in STORES:
-        times = [
-            each["Redis"] / each[name] if slower else each[name] / each["Redis"] for each in rounds
+def rows_of(figures: Figures, cell: Callable[..., str], suffix: str = "") -> list[list[str]]:
+    return [
+        [
+            f"`{operation}`{suffix}",
+            *(
+                cell(rounds, None if store == VELOCITY else stores[VELOCITY])
+                for stores in transports.values()
+                for store, rounds in stores.items()
+            ),
         ]
-        beside = "" if name == "Redis" else f" ({statistics.median(times):.1f}×)"
-        yield f"{statistics.median(each[name] for each in rounds):,.1f}{beside}"
+        for operation, transports in figures.items()
+    ]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+def head_of(results: Results) -> list[str]:
+    transports = results.p50["get"].items()
+    return ["Call", *(f"{name}: {store}" for name, stores in transports for store in stores)]
+
+
+def served_tables(results: Results) -> str:
+    latency = rows_of(results.p50, latency_cell)
+    latency += rows_of(results.busy_p99, latency_cell, ", busy owner, p99")
+    return "\n\n".join(
+        [
+            f"**One client, p50 latency in µs per call** (`memory-first`, {COUNT:,} documents, "
+            f"{results.rounds} rounds)",
+            table(head_of(results), latency),
+            f"**{CLIENTS} client processes, total calls per second**",
+            table(head_of(results), rows_of(results.throughput, throughput_cell)),
+        ]
     )
-    parser.add_argument("--rounds", type=int, default=7)
-    parser.add_argument("--seconds", type=float, default=0.5, help="of each store in a round")
-    options = parser.parse_args()
-    print(f"| | {' | '.join(STORES)} |\n|---|{'---:|' * len(STORES)}")
-    for row, rounds in measure(options.rounds, options.seconds):
-        print(f"| {row} | {' | '.join(cells(row, rounds))} |", flush=True)
-    print(f"\nA bare echo over 127.0.0.1 takes {echo_us(options.seconds):.1f} µs.")
+
+
+def details_table(results: Results) -> str:
+    return (
+        "**One client, CPU time of client and server in µs per call**\n\n"
+        f"{table(head_of(results), rows_of(results.cpu, latency_cell))}\n\n"
+        f"A round trip over TCP without a database takes {microseconds(results.echo)} µs."
+    )
+
+
+def chart(results: Results) -> Chart:
+    panels = {
+        transport: {store: median(each) for store, each in results.p50["get"][transport].items()}
+        for transport in TRANSPORTS
+    }
+    return Chart("p50 latency of a get from another process", panels, same_scale=True)
+
+
+def main(arguments: list[str] | None = None) -> None:
+    parser = parser_for(__spec__, __doc__, count=None)
+    add_rounds(parser, 7)
+    add_seconds(parser, 0.5, "one store's block in a round")
+    options = parser.parse_args(arguments)
+    results = measure(options.rounds, options.seconds, options.dir)
+    print(served_tables(results), details_table(results), sep="\n\n")
 
 
 if __name__ == "__main__":

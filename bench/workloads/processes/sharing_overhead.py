@@ -5,7 +5,7 @@
 All threads are counted, including the server's.
 """
 
-from bench.harness.command import ROOT, parser_for, say
+from bench.harness.command import ROOT, parser_for, progress
 from bench.harness.tables import table
 from bench.instructions import compared, instructions
 
@@ -14,12 +14,12 @@ def main(arguments: list[str] | None = None) -> None:
     options = parser_for(__spec__, __doc__, 20_000).parse_args(arguments)
     counts = []
     for share in (False, True):
-        say(f"sharing overhead: share={share}")
+        progress(f"sharing overhead: share={share}")
         settings = {"data_dir": "data", "share": share}
         counts.append(instructions(ROOT, settings, options.count, options.dir, all_threads=True))
     print(
         table(
-            ["instructions of a call and its loop", "alone", "share=True", "more"],
+            ["Instructions per loop iteration", "`share=False`", "`share=True`", "Change"],
             compared(*counts),
         )
     )

@@ -1,9 +1,9 @@
-"""Backups beside a writer, and what it costs that one; restoring.
+"""Measure a backup under write load, its effect on the writer, and a restore.
 
     python -m bench.workloads.storage.backups [--count N] [--rounds N] [--dir DIRECTORY]
 
-The writer is a thread that replaces documents as quickly as it can. Its rate is taken in turns, alone and
-while a backup is made.
+The writer is a thread that overwrites documents at full speed. Its throughput is measured
+alternately during a backup and without one.
 """
 
 import itertools
@@ -18,14 +18,14 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import document, pairs
 from bench.harness.tables import table
 
 
 @contextmanager
 def writer(users: velocity.Collection, count: int) -> Iterator[itertools.count]:
-    """Replace documents until the end; gives a counter that each write moves on."""
+    """Overwrite documents in a thread. Yield a counter that each write increments."""
     ended, written = threading.Event(), itertools.count()
 
     def write() -> None:
@@ -44,10 +44,10 @@ def writer(users: velocity.Collection, count: int) -> Iterator[itertools.count]:
 
 
 def measure_backups(count: int, rounds: int, parent: Path | None) -> dict[str, Any]:
-    """Seconds of each, and the writer's rate beside a backup over its rate alone."""
+    """Return the seconds of backup and restore, and the writer's relative throughput."""
     seconds: dict[str, list[float]] = {"backup": [], "restore": []}
     rates = []
-    with data_folder(parent) as folder, velocity.open(str(folder / "data")) as database:
+    with temporary_directory(parent) as folder, velocity.open(str(folder / "data")) as database:
         users = database.create_collection("users")
         users.put_many(pairs(range(count)))
         with writer(users, count) as written:
@@ -71,21 +71,21 @@ def measure_backups(count: int, rounds: int, parent: Path | None) -> dict[str, A
 
 def backups_table(results: dict[str, Any], count: int) -> str:
     rows = [
-        ["backup beside a writer", f"{results['backup']:.2f}"],
-        ["restore, with all checks", f"{results['restore']:.2f}"],
+        ["Backup under write load", f"{results['backup']:.2f}"],
+        ["Restore, including verification", f"{results['restore']:.2f}"],
     ]
     return (
         f"**Backups** ({count:,} documents, {results['size'] / 2**20:.0f} MB)\n\n"
-        f"{table(['operation', 'seconds'], rows)}\n\n"
-        f"The writer makes {results['rate']:.0%} of its writes meanwhile."
+        f"{table(['Operation', 'Seconds'], rows)}\n\n"
+        f"During a backup, the writer keeps {results['rate']:.0%} of its throughput."
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    parser.add_argument("--rounds", type=int, default=5)
+    add_rounds(parser, 5)
     options = parser.parse_args(arguments)
-    say(f"backups: {options.count} documents")
+    progress(f"backups: {options.count} documents")
     print(backups_table(measure_backups(options.count, options.rounds, options.dir), options.count))
 
 

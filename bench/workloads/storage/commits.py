@@ -1,42 +1,42 @@
-"""Writes that wait for the disk: one writer, and 64 at once, beside a bare write and fdatasync.
+"""Compare synchronous writes by 1 and 64 threads with a bare loop of write and fdatasync.
 
     python -m bench.workloads.storage.commits [--seconds S] [--rounds N] [--dir DIRECTORY]
 
-All take turns within a round, since a disk has moods, and ratios are taken within the round.
+The cases are interleaved, because the latency of a disk varies over time.
 """
 
 import itertools
 import os
-import statistics
 import sys
 import time
 from collections.abc import Callable
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document
-from bench.harness.tables import microseconds, table, times
-from bench.harness.timing import WrongAnswerError, percentile, ratio, together
+from bench.harness.tables import microseconds, table, throughput_cell
+from bench.harness.timing import WrongAnswerError, percentile, run_threads
 
-FRAME = os.urandom(96)  # about what a put of one of the documents adds to a log
+FRAME = os.urandom(96)  # about the size of one put in the log
 PREALLOCATED = 64 << 20
 WRITERS = (1, 64)
-BARE, BARE_READY = "bare loop, file grows", "bare loop, preallocated"
+MODES = ("memory-first", "persistent")
 
 
 @dataclass
 class Committed:
-    """Of one way: commits per second, one item per round, and what each commit took, ns."""
+    """The commits per second of each round, and the nanoseconds of every commit."""
 
     rates: list[float] = field(default_factory=list)
     latencies: list[int] = field(default_factory=list)
 
 
 class BareFile:
-    """What a program does by itself: write() one frame, fdatasync(), again."""
+    """The baseline without a database: write() one frame, then fdatasync()."""
 
     def __init__(self, path: Path, preallocated: bool) -> None:
         self.file = os.open(path, os.O_WRONLY | os.O_CREAT, 0o644)
@@ -61,7 +61,7 @@ class BareFile:
 
 
 class Writers:
-    """Threads that put documents of their own, each put one that waits for the disk."""
+    """Puts a new document on each call. Several threads can share it."""
 
     def __init__(self, collection: Any) -> None:
         self.collection = collection
@@ -73,7 +73,7 @@ class Writers:
 
 
 def run(commit: Callable[[], None], threads: int, seconds: float, into: Committed) -> int:
-    """Commits made by that many threads in *seconds*; each ends the call that it has begun."""
+    """Commit in concurrent threads for *seconds*, and return the number of commits."""
     answers: list[list[int]] = []
 
     def write(_: int) -> None:
@@ -86,7 +86,7 @@ def run(commit: Callable[[], None], threads: int, seconds: float, into: Committe
             latencies.append(now - before)
         answers.append(latencies)
 
-    elapsed = together(write, threads)
+    elapsed = run_threads(write, threads)
     count = sum(map(len, answers))
     into.rates.append(count / elapsed)
     into.latencies += itertools.chain(*answers)
@@ -95,73 +95,47 @@ def run(commit: Callable[[], None], threads: int, seconds: float, into: Committe
 
 def measure(rounds: int, seconds: float, parent: Path | None) -> dict[str, Committed]:
     results: dict[str, Committed] = {}
-    with data_folder(parent) as folder:
-        bare = {
-            BARE: BareFile(folder / "grows", preallocated=False),
-            BARE_READY: BareFile(folder / "ready", preallocated=True),
-        }
-        for mode in ("memory-first", "persistent"):
-            with velocity.open(str(folder / mode), storage_mode=mode, sync_writes=True) as database:
-                users = database.create_collection("users")
-                ours = Writers(users)
-                counted = 0
-                for _ in range(rounds):
-                    for name, file in bare.items():
-                        into = results.setdefault(f"{name}/{mode}", Committed())
-                        run(file.commit, 1, seconds, into)
-                    for threads in WRITERS:
-                        into = results.setdefault(f"{threads}/{mode}", Committed())
-                        counted += run(ours.commit, threads, seconds, into)
-                if len(users) != counted:
-                    raise WrongAnswerError(f"{len(users)} documents after {counted} commits")
-        for file in bare.values():
-            file.close()
+    with temporary_directory(parent) as folder, ExitStack() as stack:
+        files, writers = {}, {}
+        for name, preallocated in (("appending", False), ("preallocated", True)):
+            files[name] = stack.enter_context(closing(BareFile(folder / name, preallocated)))
+        for mode in MODES:
+            database = velocity.open(folder / mode, storage_mode=mode, sync_writes=True)
+            writers[mode] = Writers(stack.enter_context(database).create_collection("users"))
+        for _ in range(rounds):
+            for name, file in files.items():
+                run(file.commit, 1, seconds, results.setdefault(f"Bare loop, {name}", Committed()))
+            for (mode, writer), threads in itertools.product(writers.items(), WRITERS):
+                title = f"`{mode}`, {threads} thread{'s' if threads > 1 else ''}"
+                before = len(writer.collection)
+                count = run(writer.commit, threads, seconds, results.setdefault(title, Committed()))
+                if len(writer.collection) != before + count:
+                    raise WrongAnswerError(f"{mode}: expected {count} new documents")
     return results
 
 
-def commits_table(results: dict[str, Committed]) -> str:
-    rows = []
-    for key, committed in results.items():
-        who, mode = key.split("/")
-        title = who if who.startswith("bare") else f"{who} writer{'s' if who != '1' else ''}"
-        ratios = [
-            times(ratio(committed.rates, results[f"{bare}/{mode}"].rates))
-            for bare in (BARE, BARE_READY)
+def commits_table(results: dict[str, Committed], rounds: int) -> str:
+    rows = [
+        [
+            title,
+            throughput_cell(committed.rates),
+            *(microseconds(percentile(committed.latencies, share)) for share in (0.5, 0.99)),
         ]
-        p99 = percentile(committed.latencies, 0.99)
-        rows.append(
-            [
-                title,
-                "" if who.startswith("bare") else f"{mode}, sync_writes",
-                f"{statistics.median(committed.rates):,.0f}",
-                *ratios,
-                microseconds(statistics.median(committed.latencies)),
-                microseconds(p99),
-            ]
-        )
-    head = [
-        "fsync each",
-        "mode",
-        "commits/s",
-        f"× {BARE}",
-        f"× {BARE_READY}",
-        "median µs",
-        "p99 µs",
+        for title, committed in results.items()
     ]
     return (
-        "**Writes that wait for the disk** (each on disk when its call returns; the bare loop "
-        f"writes {len(FRAME)} bytes and calls `fdatasync`, and stands beside each mode)\n\n"
-        f"{table(head, rows)}"
+        f"**Throughput, and latency in µs** (`sync_writes=True`, new ids, {rounds} rounds)\n\n"
+        f"{table(['Writer', 'ops/s', 'p50', 'p99'], rows)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, count=None)
-    parser.add_argument("--rounds", type=int, default=9)
-    parser.add_argument("--seconds", type=float, default=0.5, help="of one way in one round")
+    add_rounds(parser, 9)
+    add_seconds(parser, 0.5, "one case in a round")
     options = parser.parse_args(arguments)
-    say("writes that wait for the disk")
-    print(commits_table(measure(options.rounds, options.seconds, options.dir)))
+    progress("synchronous writes")
+    print(commits_table(measure(options.rounds, options.seconds, options.dir), options.rounds))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What having VelocityDB costs before any document is there: import, wheel, empty files.
+"""Measure the import time, the size of the wheel and the Empty database.
 
     python -m bench.workloads.storage.footprint [--rounds N] [--dir DIRECTORY]
 
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import ROOT, data_folder, parser_for, say
+from bench.harness.command import ROOT, add_rounds, parser_for, progress, temporary_directory
 from bench.harness.sizes import disk_bytes
 from bench.harness.tables import table
 
@@ -27,7 +27,7 @@ def start_ms(code: str) -> float:
 
 
 def import_ms(rounds: int) -> dict[str, float]:
-    """Medians of taking turns; the first start of each fills the page cache and does not count."""
+    """Return the medians of interleaved rounds, after one round that fills the page cache."""
     code = {"bare": "pass", "velocity": "import velocity"}
     taken: dict[str, list[float]] = {name: [] for name in code}
     for number in range(rounds + 1):
@@ -46,8 +46,8 @@ def wheel_bytes() -> int | None:
 
 
 def empty_bytes(mode: str, parent: Path | None) -> dict[str, int]:
-    """Files of a database with one collection and no document: while open, and after closing."""
-    with data_folder(parent) as folder:
+    """Return the disk usage of a database with one empty collection, open and closed."""
+    with temporary_directory(parent) as folder:
         place = folder / "data"
         with velocity.open(str(place), storage_mode=mode) as database:
             database.create_collection("users")
@@ -72,21 +72,21 @@ def kib(size: int) -> str:
 def footprint_table(results: dict[str, Any]) -> str:
     taken, wheel = results["import"], results["wheel"]
     rows = [
-        ["`import velocity`, added to a bare interpreter's start", "", f"{taken['added']:.1f} ms"],
-        ["a bare interpreter's start", "", f"{taken['bare']:.1f} ms"],
-        ["wheel", "", kib(wheel) if wheel else "none in dist/"],
+        ["`import velocity`", "", f"{taken['added']:.1f} ms"],
+        ["Interpreter startup", "", f"{taken['bare']:.1f} ms"],
+        ["Wheel", "", kib(wheel) if wheel else "none in dist/"],
     ]
     for mode, sizes in results["empty"].items():
-        rows.append(["files of an empty database, open", mode, kib(sizes["open"])])
-        rows.append(["files of an empty database, closed", mode, kib(sizes["closed"])])
-    return f"**Before the first document**\n\n{table(['what', 'mode', 'takes'], rows)}"
+        rows.append(["Empty database, open", mode, kib(sizes["open"])])
+        rows.append(["Empty database, closed", mode, kib(sizes["closed"])])
+    return f"**Footprint**\n\n{table(['Item', 'Storage mode', 'Cost'], rows, labels=2)}"
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, count=None)
-    parser.add_argument("--rounds", type=int, default=ROUNDS)
+    add_rounds(parser, ROUNDS)
     options = parser.parse_args(arguments)
-    say("footprint")
+    progress("footprint")
     print(footprint_table(measure(options.rounds, options.dir)))
 
 

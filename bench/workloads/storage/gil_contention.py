@@ -3,7 +3,7 @@
     python -m bench.workloads.storage.gil_contention [--seconds S] [--rounds N] [--dir DIRECTORY]
 
 The rows are interleaved, and each figure is the median of the rounds. The first row is an
-uncontended loop of write() and fdatasync(), which shows the speed of the machine. `plain Python`
+uncontended loop of write() and fdatasync(), which shows the speed of the machine. "Python loop"
 never calls the database, so the writer gets the GIL only after Python's switch interval of 5 ms.
 """
 
@@ -16,17 +16,17 @@ from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.command import data_folder, parser_for
+from bench.harness.command import add_rounds, add_seconds, parser_for, temporary_directory
 from bench.harness.data import document
 from bench.harness.tables import table
 from bench.workloads.storage.commits import BareFile
 
-BARE = "nobody, without a database"
+BARE = "None; bare `write` and `fdatasync`"
 LOOPS: dict[str, Callable[[Any], object] | None] = {
-    "nobody": None,
+    "None": None,
     "`get`": lambda users: users.get("a"),
     "`find_one` by an index": lambda users: users.find_one({"age": 1}),
-    "plain Python": lambda users: None,
+    "Python loop": lambda users: None,
 }
 
 
@@ -62,7 +62,7 @@ def contended_writes(users: Any, call: Callable[[Any], object] | None, seconds: 
 def measure(directory: Path, rounds: int, seconds: float) -> dict[str, list[float]]:
     rates: dict[str, list[float]] = {name: [] for name in (BARE, *LOOPS)}
     file = BareFile(directory / "bare", preallocated=True)
-    with velocity.open(directory / "beside", sync_writes=True) as db:
+    with velocity.open(directory / "data", sync_writes=True) as db:
         users = db.create_collection("users")
         users.create_index("age")
         users.put("a", {"age": 1})
@@ -76,13 +76,13 @@ def measure(directory: Path, rounds: int, seconds: float) -> dict[str, list[floa
 
 def main(arguments: list[str]) -> None:
     parser = parser_for(__spec__, __doc__, count=None)
-    parser.add_argument("--seconds", type=float, default=1.0, help="of each row in a round")
-    parser.add_argument("--rounds", type=int, default=7)
+    add_seconds(parser, 1.0, "one row in a round")
+    add_rounds(parser, 7)
     options = parser.parse_args(arguments)
-    with data_folder(options.dir) as directory:
+    with temporary_directory(options.dir) as directory:
         rates = measure(directory, options.rounds, options.seconds)
     rows = [[name, f"{statistics.median(each):,.0f}"] for name, each in rates.items()]
-    print(table(["beside a loop of", "synced writes a second"], rows))
+    print(table(["Competing thread", "Synchronous writes/s"], rows))
 
 
 if __name__ == "__main__":

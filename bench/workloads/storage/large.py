@@ -1,15 +1,15 @@
-"""Upkeep of a large persistent database with three indexes and a small cache, by the clock.
+"""Measure maintenance operations on a large database with three indexes and a small cache.
 
     python -m bench.workloads.storage.large [--count N] [--dir DIRECTORY]
 
-Each fifth document is written again, so that compaction packs all segments. Then an index is built
-beside a writer. Last come 10,000 new collections.
+Every fifth document is rewritten, so that compaction compresses all segments. Then an index is
+built while another thread writes, and finally 10,000 collections are created. Times are wall time.
 """
 
 import time
 from pathlib import Path
 
-from bench.harness.command import data_folder, parser_for, say
+from bench.harness.command import parser_for, progress, temporary_directory
 from bench.harness.tables import table
 from bench.workloads.storage.backups import writer
 from bench.workloads.storage.restart import BATCH, Velocity, fill
@@ -28,7 +28,7 @@ def measure(folder: Path, count: int) -> list[list[str]]:
         store.put_all(range(first, min(first + BATCH, count), 5))
     store.database.compact()
     store.close()
-    sizes = f"{bytes_of(folder, 'seg') / count:.0f}; {bytes_of(folder, 'run') / count:.0f}"
+    segments, runs = (bytes_of(folder, kind) / count for kind in ("seg", "run"))
     store = Velocity(folder, "persistent")
     with writer(store.users, count) as written:
         begun = time.perf_counter()
@@ -40,20 +40,19 @@ def measure(folder: Path, count: int) -> list[list[str]]:
     creating = time.perf_counter() - begun
     store.close()
     return [
-        ["bytes of a compacted document: segments; runs", sizes],
-        [
-            "`create_index`; writes a second beside it",
-            f"{indexing:.1f} s; {writes / indexing:,.0f}",
-        ],
-        [f"{COLLECTIONS:,} new collections", f"{creating:.1f} s"],
+        ["Compacted segments, per document", f"{segments:.0f} bytes"],
+        ["Runs, per document", f"{runs:.0f} bytes"],
+        ["`create_index`", f"{indexing:.1f} s"],
+        ["Writes during `create_index`", f"{writes / indexing:,.0f} ops/s"],
+        [f"Creating {COLLECTIONS:,} collections", f"{creating:.1f} s"],
     ]
 
 
 def main() -> None:
     options = parser_for(__spec__, __doc__).parse_args()
-    say(f"large: {options.count:,} documents")
-    with data_folder(options.dir) as folder:
-        print(table([f"{options.count:,} documents", ""], measure(folder, options.count)))
+    progress(f"large: {options.count:,} documents")
+    with temporary_directory(options.dir) as folder:
+        print(table([f"{options.count:,} documents", "Result"], measure(folder, options.count)))
 
 
 if __name__ == "__main__":

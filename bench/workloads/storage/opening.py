@@ -1,10 +1,10 @@
-"""How long it takes until a filled directory answers again, after a clean close and after a kill.
+"""Measures the time from opening a store to its first read, after a close and after a kill.
 
     python -m bench.workloads.storage.opening fill VARIANT DIRECTORY COUNT close|kill
     python -m bench.workloads.storage.opening open VARIANT DIRECTORY COUNT
 
-Both run in processes of their own, started by `measure_opening`. Files are in the page cache, so
-this is the store's own work, not the disk's.
+`measure_opening` runs both commands as child processes. The files are in the page cache, so the
+result does not include disk reads.
 """
 
 import json
@@ -19,7 +19,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import ROOT, Say
+from bench.harness.command import ROOT, Progress
 from bench.harness.data import document, document_id
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
@@ -44,7 +44,7 @@ def open_again(variant: str, directory: Path, count: int) -> dict[str, float]:
     found = peer.get(document_id(count - 1))
     seconds = time.perf_counter() - start
     if not same(found, document(count - 1)) or peer.count() != count:
-        raise WrongAnswerError(f"{variant}: not all of {count} documents are back")
+        raise WrongAnswerError(f"{variant}: some of the {count} documents were lost")
     peer.close()
     return {"seconds": seconds}
 
@@ -55,36 +55,36 @@ def _child(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def measure_one(variant: str, folder: Path, count: int, end: str, rounds: int) -> float:
-    """Median seconds of opening copies of one directory: an opening may tidy what it opens."""
+    """Return the median seconds to open. Each round opens a copy, since opening changes files."""
     filled = folder / "filled"
     filled.mkdir()
     status = _child("fill", variant, str(filled), str(count), end).returncode
     if status != (-signal.SIGKILL if end == "kill" else 0):
-        raise RuntimeError(f"{variant}: filling ended with status {status}")
+        raise RuntimeError(f"{variant}: filling exited with status {status}")
     seconds = []
     for _ in range(rounds):
         copy = folder / "copy"
         shutil.copytree(filled, copy)
         child = _child("open", variant, str(copy), str(count))
         if child.returncode:
-            raise RuntimeError(f"{variant}: opening ended with status {child.returncode}")
+            raise RuntimeError(f"{variant}: opening exited with status {child.returncode}")
         seconds.append(json.loads(child.stdout)["seconds"])
         shutil.rmtree(copy)
     return statistics.median(seconds)
 
 
 def measure_opening(
-    variants: dict[str, Variant], count: int, rounds: int, parent: Path | None, say: Say
+    variants: dict[str, Variant], count: int, rounds: int, parent: Path | None, progress: Progress
 ) -> dict[str, dict[str, float]]:
     """Per variant that has files: {"close": seconds, "kill": seconds}."""
     results: dict[str, dict[str, float]] = {}
     for key, variant in variants.items():
-        # What is on disk is the same with and without fsync: one class of each store is enough.
+        # The files are the same with and without fsync.
         if not variant.persistent or variant.durability == "fsync":
             continue
         results[key] = {}
         for end in ENDS:
-            say(f"opening: {key} after {end}")
+            progress(f"opening: {key} after {end}")
             with tempfile.TemporaryDirectory(dir=parent) as folder:
                 results[key][end] = measure_one(key, Path(folder).absolute(), count, end, rounds)
     return results
@@ -93,16 +93,15 @@ def measure_opening(
 def opening_table(opening: dict[str, dict[str, float]]) -> str:
     rows = [
         [
-            VARIANTS[key].name,
-            VARIANTS[key].settings,
+            VARIANTS[key].label,
             f"{seconds['close'] * 1e3:.1f}",
             f"{seconds['kill'] * 1e3:.1f}",
         ]
         for key, seconds in opening.items()
     ]
-    head = ["store", "settings", "after close, ms", "after kill -9, ms"]
+    head = ["Store", "After `close`", "After `kill -9`"]
     return (
-        "**Opening** until the first document is read (files in the page cache)\n\n"
+        "**Time to open and read one document, in ms** (files in the page cache)\n\n"
         f"{table(head, rows)}"
     )
 

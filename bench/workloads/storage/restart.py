@@ -1,12 +1,11 @@
-"""What a filled database takes to answer again: CPU time of a new process, and its private memory.
+"""Measure the CPU time and memory of restarting a database with three indexes.
 
-    python -m bench.workloads.storage.restart [--count N] [--stores STORE ...] [--kills N] [--dir DIRECTORY]
+    python -m bench.workloads.storage.restart [--count N] [--stores STORE ...] [--kills N]
 
-Documents of five fields have three indexes: `age`, (`state`, newest `priority` first) and `email`. Each
-store is closed and opened by a new process, and then killed while it writes and opened by another.
-That one then reads documents at random, and replaces one for each two that it reads.
-The time of opening depends on the moment of the kill: with --kills there are further ones.
-The CPU time is that of all threads of the process, in the order of the columns.
+The indexes are on `age`, (`state`, descending `priority`) and `email`. Each store is loaded and
+closed. A new process opens it and runs a random workload of two reads per write. Then a writing
+process is killed, and another one opens the store. This is repeated --kills times, because the
+recovery time depends on the moment of the kill. CPU time includes all threads of the process.
 """
 
 import argparse
@@ -19,21 +18,20 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Container
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 import msgpack
 
-from bench.harness.command import ROOT, data_folder, parser_for, say
+from bench.harness.command import ROOT, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import Fields, document, document_id
 from bench.harness.sizes import disk_bytes, private_bytes
-from bench.harness.tables import table
+from bench.harness.tables import VELOCITY, format_number, table
 
 CACHE_MB = 64
 BATCH = 10_000
-SECONDS_BEFORE_KILL = 3
-STEPS = ("open", "get", "find", "scan")
 COLD_GETS = 5000
 RANDOM_GETS = 200_000
 
@@ -44,10 +42,10 @@ class Store(Protocol):
     def put_all(self, numbers: range) -> None: ...
     def get(self, number: int) -> Fields: ...
     def find(self, number: int) -> Fields:
-        """By its e-mail."""
+        """Find a document by its email address."""
 
     def scan(self) -> int:
-        """How many of the first ten documents in the order of ids there are."""
+        """Read the first ten documents in id order, and return how many were found."""
 
     def close(self) -> None: ...
 
@@ -91,8 +89,8 @@ class Sqlite:
         self.execute("PRAGMA synchronous = NORMAL")
         self.execute(f"PRAGMA cache_size = -{CACHE_MB * 1024}")
         self.execute(
-            "CREATE TABLE IF NOT EXISTS users (id TEXT PRIMARY KEY, age, state, priority, email, data)"
-            " WITHOUT ROWID"
+            "CREATE TABLE IF NOT EXISTS users"
+            " (id TEXT PRIMARY KEY, age, state, priority, email, data) WITHOUT ROWID"
         )
         for name, fields in {"a": "age", "s": "state, priority DESC", "e": "email"}.items():
             self.execute(f"CREATE INDEX IF NOT EXISTS {name} ON users ({fields})")
@@ -162,7 +160,7 @@ class Lmdb:
 
 
 class RocksDb:
-    """Indexes are keys without a value, which end with the id."""
+    """An index entry is a key that ends with the id and has no value."""
 
     def __init__(self, directory: Path) -> None:
         from rocksdict import BlockBasedOptions, Cache, Options, Rdict
@@ -202,26 +200,26 @@ class RocksDb:
 STORES: dict[str, Callable[[Path], Store]] = {
     "persistent": lambda directory: Velocity(directory, "persistent"),
     "memory-first": lambda directory: Velocity(directory, "memory-first"),
-    "sqlite3": Sqlite,
+    "SQLite": Sqlite,
     "LMDB": Lmdb,
     "RocksDB": RocksDb,
 }
-MODULES = {"sqlite3": "sqlite3", "LMDB": "lmdb", "RocksDB": "rocksdict"}  # of the peers
+PEER_MODULES = {"SQLite": "sqlite3", "LMDB": "lmdb", "RocksDB": "rocksdict"}
 
 
 def fill(store: Store, count: int) -> dict[str, Any]:
-    start, most = time.process_time(), 0
+    start, peak = time.process_time(), 0
     for first in range(0, count, BATCH):
         store.put_all(range(first, min(first + BATCH, count)))
         if first % (10 * BATCH) == 0:
-            most = max(most, private_bytes())
+            peak = max(peak, private_bytes())
     seconds = time.process_time() - start
     store.close()
-    return {"seconds": seconds, "private": most}
+    return {"seconds": seconds, "private": peak}
 
 
-def write_until_killed(store: Store, count: int) -> None:
-    end = time.process_time() + SECONDS_BEFORE_KILL
+def write_until_killed(store: Store, count: int, seconds: float) -> None:
+    end = time.process_time() + seconds
     while time.process_time() < end:
         for first in range(0, count, BATCH):
             store.put_all(range(first, min(first + BATCH, count)))
@@ -238,26 +236,26 @@ def timed(call: Callable[..., T], *arguments: Any) -> tuple[T, float]:
 
 
 def first_reads(store: Store, count: int) -> dict[str, Any]:
-    """Return the milliseconds of the first get, find and scan, and the private memory afterwards."""
+    """Return the milliseconds of the first get, find and scan, and the private memory then."""
     number = count // 3
     by_id, get = timed(store.get, number)
     by_email, find = timed(store.find, number)
     scanned, scan = timed(store.scan)
     if not by_id == by_email == document(number):
-        raise RuntimeError("another document came back")
+        raise RuntimeError("a read returned the wrong document")
     if scanned != 10:
         raise RuntimeError("documents are missing")
     return {"get": get, "find": find, "scan": scan, "private": private_bytes()}
 
 
 def work(store: Store, count: int) -> dict[str, Any]:
-    """Microseconds of a get of a document that is on disk only, and private memory in the end."""
+    """Return the microseconds of an uncached get, and the private memory after the workload."""
     numbers = random.Random(5)
     start = time.process_time()
     for _ in range(COLD_GETS):
         store.get(numbers.randrange(count))
     cold = (time.process_time() - start) / COLD_GETS
-    for n in range(RANDOM_GETS):
+    for n in range(min(RANDOM_GETS, count)):
         store.get(numbers.randrange(count))
         if n % 2:
             number = numbers.randrange(count)
@@ -265,97 +263,120 @@ def work(store: Store, count: int) -> dict[str, Any]:
     return {"cold": 1e6 * cold, "worked": private_bytes()}
 
 
-def run_child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]:
+def run_child(action: str, name: str, directory: Path, count: int, seconds: float) -> Any:
     """Perform one action of `child` in this process."""
-    importlib.import_module(MODULES.get(name, "velocity"))  # the import is not part of opening
+    importlib.import_module(PEER_MODULES.get(name, "velocity"))  # not part of the opening time
     store, opening = timed(STORES[name], directory)
     if action == "kill":
-        write_until_killed(store, count)
+        write_until_killed(store, count, seconds)
     if action == "fill":
         return fill(store, count)
-    results = {"open": opening}
-    if action == "answer":
-        results |= first_reads(store, count) | work(store, count)
+    results = {"open": opening} | first_reads(store, count)
+    if action == "work":
+        results |= work(store, count)
     store.close()
     return results
 
 
-def child(action: str, name: str, directory: Path, count: int) -> dict[str, Any]:
-    module = "bench.workloads.storage.restart"
-    command = [sys.executable, "-m", module, "--child", action, name, str(directory)]
-    ended = subprocess.run(
-        [*command, "--count", str(count)], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False
-    )
-    if ended.returncode != (-signal.SIGKILL if action == "kill" else 0):
-        raise RuntimeError(f"{name}: {action} ended with status {ended.returncode}")
-    return {} if action == "kill" else json.loads(ended.stdout)
+def child(action: str, name: str, directory: Path, count: int, seconds: float = 0) -> Any:
+    """Run the action "fill", "open", "work" or "kill" in a new process, and return its result."""
+    command = [sys.executable, "-m", "bench.workloads.storage.restart", "--count", str(count)]
+    command += ["--seconds", str(seconds), "--child", action, name, str(directory)]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode != (-signal.SIGKILL if action == "kill" else 0):
+        raise RuntimeError(f"{name}: {action} exited with status {done.returncode}")
+    return None if action == "kill" else json.loads(done.stdout)
 
 
 def read_all(folder: Path) -> None:
-    """Have the files in the page cache: a machine may have dropped those that were written first."""
+    """Load all files into the page cache, from which the oldest may have been evicted."""
     for path in filter(Path.is_file, folder.rglob("*")):
         with path.open("rb", buffering=0) as file:
             while file.read(1 << 20):
                 pass
 
 
-def measure(name: str, count: int, kills: int, parent: Path | None) -> dict[str, Any]:
-    with data_folder(parent) as folder:
-        say(f"restart: {name} is filled")
-        results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder)}
+def measure_store(name: str, count: int, kills: int, seconds: float, folder: Path) -> Any:
+    progress(f"restart: loading {name}")
+    results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder), "kills": []}
+    read_all(folder)
+    results["close"] = child("work", name, folder, count)
+    for _ in range(kills):
+        progress(f"restart: killing {name}")
+        child("kill", name, folder, count, seconds)
         read_all(folder)
-        results["close"] = child("answer", name, folder, count)
-        results["kills"] = []
-        for action in ["answer", *["open"] * (kills - 1)]:
-            say(f"restart: {name} is killed")
-            child("kill", name, folder, count)
-            read_all(folder)
-            results["kills"].append(child(action, name, folder, count))
+        results["kills"].append(child("open", name, folder, count))
     return results
 
 
-def restart_table(results: dict[str, dict[str, Any]], count: int) -> str:
-    rows = []
-    for name, all in results.items():
-        for end, measured in (("close", all["close"]), ("kill", all["kills"][0])):
-            steps = [f"{measured[step]:,.1f}" for step in STEPS]
-            rows.append([f"{name}, after `{end}`", *steps, f"{measured['private'] / 2**20:,.0f}"])
-        if len(times := [each["open"] for each in all["kills"]]) > 1:
-            both = f"{statistics.median(times):,.1f}; {max(times):,.1f}"
-            rows.append(
-                [f"{name}, median; longest of {len(times)} kills", both, *[""] * len(STEPS)]
-            )
-    head = ["", "open, ms", "first get", "first find", "first scan of 10", "private MB"]
-    rates = [
+def measure(
+    stores: Container[str], count: int, kills: int, seconds: float, parent: Path | None
+) -> dict[str, Any]:
+    """Measure those of the *stores* that are installed. VelocityDB runs in two storage modes."""
+    results = {}
+    for name in STORES:
+        is_peer = name in PEER_MODULES
+        if (name in stores and find_spec(PEER_MODULES[name])) if is_peer else VELOCITY in stores:
+            with temporary_directory(parent) as folder:
+                label = name if is_peer else f"{VELOCITY} `{name}`"
+                results[label] = measure_store(name, count, kills, seconds, folder)
+    return results
+
+
+def restart_tables(results: dict[str, Any], count: int, seconds: float) -> str:
+    times, sizes, kills = [], [], 0
+    for label, result in results.items():
+        close, fill = result["close"], result["fill"]
+        recoveries = [each["open"] for each in result["kills"]]
+        kills = len(recoveries)
+        figures = [close[step] for step in ("open", "get", "find", "scan")]
+        figures += [statistics.median(recoveries), max(recoveries)]
+        times.append([label, *map(format_number, figures)])
+        memory = (fill["private"], close["private"], close["worked"])
+        sizes.append(
+            [
+                label,
+                f"{count / fill['seconds']:,.0f}",
+                f"{result['bytes'] / count:,.0f}",
+                format_number(close["cold"]),
+                " / ".join(f"{size / 2**20:,.0f}" for size in memory),
+            ]
+        )
+    firsts = (f"First `{call}`" for call in ("get", "find", "scan"))
+    size_head = ["Store", "Loaded per CPU second", "Disk, bytes per document", "Cold `get`, µs"]
+    return "\n\n".join(
         [
-            name,
-            f"{count / all['fill']['seconds']:,.0f}",
-            f"{all['fill']['private'] / 2**20:,.0f}",
-            f"{all['bytes'] / count:,.0f}",
-            f"{all['close']['cold']:.1f}",
-            f"{all['kills'][0]['worked'] / 2**20:,.0f}",
+            f"**Opening, CPU time in ms** ({count:,} documents, three indexes; {kills} kills, each "
+            f"after {seconds:g} s of writes)",
+            table(["Store", "Open", *firsts, "Open after kill, p50", "max"], times),
+            f"**Loading, disk space and private memory** ({CACHE_MB} MB caches)",
+            table([*size_head, "MiB: loading / opened / after use"], sizes),
         ]
-        for name, all in results.items()
-    ]
-    works = ["", "loaded a second", "most private MB meanwhile", "bytes a document"]
-    works += ["a cold get, µs", "private MB after random work"]
-    return f"{table(head, rows)}\n\n{table(works, rates)}"
+    )
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser: argparse.ArgumentParser = parser_for(__spec__, __doc__)
-    parser.add_argument("--stores", nargs="+", default=list(STORES), choices=STORES)
-    parser.add_argument("--kills", type=int, default=1)
+    parser = parser_for(__spec__, __doc__)
+    names = [VELOCITY, *PEER_MODULES]
+    parser.add_argument(
+        "--stores",
+        nargs="+",
+        default=names,
+        choices=names,
+        help="measure only these stores (default: all installed)",
+    )
+    parser.add_argument(
+        "--kills", type=int, default=1, help="times to kill each store (default: %(default)s)"
+    )
+    add_seconds(parser, 3, "the writes before a kill, in CPU time")
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     if options.child:
         action, name, directory = options.child
-        print(json.dumps(run_child(action, name, Path(directory), options.count)))
+        print(json.dumps(run_child(action, name, Path(directory), options.count, options.seconds)))
         return
-    results = {
-        name: measure(name, options.count, options.kills, options.dir) for name in options.stores
-    }
-    print(restart_table(results, options.count))
+    results = measure(options.stores, options.count, options.kills, options.seconds, options.dir)
+    print(restart_tables(results, options.count, options.seconds))
 
 
 if __name__ == "__main__":

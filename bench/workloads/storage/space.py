@@ -1,9 +1,9 @@
-"""Bytes: files after overwriting and deleting, and memory per document.
+"""Measure disk usage after overwrites and deletes, and memory per document.
 
     python -m bench.workloads.storage.space [--count N] [--dir DIRECTORY]
 
-Files are looked at without any call that would tidy them, until they have kept their size for a
-while. What they are compared with is a directory into which the same documents were put once.
+Only background compaction runs. Disk usage is sampled until it stops changing, and compared with
+that of a new database into which the remaining documents were written once.
 """
 
 import random
@@ -15,11 +15,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import Say, data_folder, parser_for, say
+from bench.harness.command import Progress, parser_for, progress, temporary_directory
 from bench.harness.data import SEED, document, document_id, pairs
 from bench.harness.isolated import isolated
 from bench.harness.sizes import disk_bytes, private_bytes
-from bench.harness.tables import table
+from bench.harness.tables import VELOCITY, table
 from bench.harness.timing import WrongAnswerError
 from bench.peers.dicts import DictOfDicts, DictOfPacked
 from bench.peers.velocitydb import Velocity
@@ -28,13 +28,13 @@ from bench.peers.worker import load
 MODES = ("memory-first", "hybrid", "persistent")
 BATCH = 1_000
 OVERWRITES = 5
-# Files are settled when they have not changed for this long; seconds.
+# Seconds for which disk usage must be constant to count as settled, and the longest wait.
 QUIET, LONGEST = 3.0, 60.0
 
 
 @dataclass
 class Settled:
-    """Files some time after the last write."""
+    """Disk usage immediately after the last write, and after it has settled."""
 
     mode: str
     work: str
@@ -51,7 +51,7 @@ def batches(numbers: Iterable[int]) -> Iterable[list[int]]:
 
 
 def settle(directory: Path, quiet: float) -> tuple[int, float]:
-    """The size that stays, and after how many seconds it was reached."""
+    """Return the settled disk usage, and the seconds until it was reached."""
     start = changed = time.monotonic()
     size = disk_bytes(directory)
     while (now := time.monotonic()) < min(changed + quiet, start + LONGEST):
@@ -80,13 +80,13 @@ def files_after(mode: str, work: str, count: int, quiet: float, parent: Path) ->
     random.Random(SEED).shuffle(shuffled)
     peer = Velocity(folders["worked"], mode)
     load(peer, count)
-    change = {"overwritten five times": overwrite, "90 % deleted": delete}[work]
+    change = {"Overwritten five times": overwrite, "90% deleted": delete}[work]
     left = change(peer, count, shuffled)
     peer.flush()
     at_once = disk_bytes(folders["worked"])
     settled, seconds = settle(folders["worked"], quiet)
     if peer.count() != left:
-        raise WrongAnswerError(f"{mode}: {peer.count()} documents where {left} must be left")
+        raise WrongAnswerError(f"{mode}: expected {left} documents, got {peer.count()}")
     peer.close()
     fresh = Velocity(folders["fresh"], mode)
     fresh.put_batch([(document_id(n), document(n)) for n in shuffled[count - left :]])
@@ -95,14 +95,14 @@ def files_after(mode: str, work: str, count: int, quiet: float, parent: Path) ->
 
 
 def store_for(name: str, folder: Path) -> Any:
-    """What each row of memory is of; the dicts hold what `pairs` makes, field names shared."""
+    """Return the store for a row of the memory table. The dicts share their field names."""
     if name == "dict of dicts":
         return DictOfDicts()
     return DictOfPacked() if name == "dict + msgpack" else Velocity(folder, name)
 
 
 def grown(name: str, count: int, folder: Path) -> float:
-    """Bytes per document by which the process has grown."""
+    """Return the growth of the process's memory, in bytes per document."""
     before = private_bytes()
     peer = store_for(name, folder)
     load(peer, count)
@@ -112,7 +112,7 @@ def grown(name: str, count: int, folder: Path) -> float:
 
 
 def bare_bytes(count: int) -> float:
-    """Bytes per document of ids and fields alone: text as UTF-8, eight for an int."""
+    """Return the payload per document: strings as UTF-8, and eight bytes per integer."""
     numbers = range(0, count, max(1, count // 1_000))
     total = 0
     for id, fields in pairs(numbers):
@@ -121,17 +121,19 @@ def bare_bytes(count: int) -> float:
     return total / len(numbers)
 
 
-def measure(count: int, parent: Path | None, say: Say, quiet: float = QUIET) -> dict[str, Any]:
+def measure(
+    count: int, parent: Path | None, progress: Progress, quiet: float = QUIET
+) -> dict[str, Any]:
     results: dict[str, Any] = {"files": [], "memory": {}, "bare": bare_bytes(count)}
     for name in ("dict of dicts", "dict + msgpack", "memory-only", *MODES):
-        say(f"space: memory, {name}")
-        with data_folder(parent) as folder:
+        progress(f"space: memory, {name}")
+        with temporary_directory(parent) as folder:
             place = None if name == "memory-only" else folder
             results["memory"][name] = isolated(grown, name, count, place)
-    for work in ("overwritten five times", "90 % deleted"):
+    for work in ("Overwritten five times", "90% deleted"):
         for mode in MODES:
-            say(f"space: files, {work}, {mode}")
-            with data_folder(parent) as folder:
+            progress(f"space: files, {work}, {mode}")
+            with temporary_directory(parent) as folder:
                 results["files"].append(isolated(files_after, mode, work, count, quiet, folder))
     return results
 
@@ -153,26 +155,22 @@ def space_tables(results: dict[str, Any]) -> str:
     ]
     bare = results["bare"]
     memory = [
-        ["velocity" if name == "memory-only" or name in MODES else name]
-        + ["" if name.startswith("dict") else name, f"{size:.0f}", f"{size - bare:.0f}"]
+        [name if name.startswith("dict") else f"{VELOCITY} `{name}`"]
+        + [f"{size:.0f}", f"{size - bare:.0f}"]
         for name, size in results["memory"].items()
     ]
+    head = ["Documents", "Storage mode", "Live data", "Immediately", "Settled", "Settled / live"]
     return (
-        "**Files, with no call to tidy them** (MB; live: the same documents put once into a new "
-        "directory)\n\n"
-        + table(
-            ["all documents", "mode", "live", "at once", "settled", "settled / live", "after s"],
-            files,
-        )
-        + "\n\n**Memory per document** (bytes by which a process grows; ids and fields by "
-        f"themselves are {bare:.0f})\n\n"
-        + table(["store", "mode", "B/document", "beyond id and fields"], memory)
+        "**Disk usage in MB, with background compaction only**\n\n"
+        f"{table([*head, 'Seconds to settle'], files, labels=2)}\n\n"
+        f"**Memory in bytes per document** (the id and the values take {bare:.0f})\n\n"
+        f"{table(['Store', 'Total', 'Overhead'], memory)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     options = parser_for(__spec__, __doc__).parse_args(arguments)
-    print(space_tables(measure(options.count, options.dir, say)))
+    print(space_tables(measure(options.count, options.dir, progress)))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The tables of processes and attributes that ColonyOS has in PostgreSQL, with all their indexes.
+"""ColonyOS's PostgreSQL tables for processes and attributes, with all their indexes.
 
 Columns and indexes are those of ColonyOS 1.9.12.
 """
@@ -23,7 +23,7 @@ ATTRIBUTES = """CREATE TABLE attributes (
 
 _WAITING = "WHERE state = 0 AND is_assigned = FALSE"
 
-# Method and columns, and what limits a partial one.
+# Each index's method, columns and partial-index condition.
 _PROCESS_INDEXES = [
     "(target_colony_name, state, submission_time)",
     "(target_colony_name, state, start_time)",
@@ -48,7 +48,7 @@ _ATTRIBUTE_INDEXES = ["(target_id, attribute_type)", "(target_id)", "(added, sta
 
 
 def statements() -> list[str]:
-    """What makes the tables and their indexes."""
+    """Return the statements that create the tables and their indexes."""
     made = [PROCESSES, ATTRIBUTES]
     for table, indexes in (("processes", _PROCESS_INDEXES), ("attributes", _ATTRIBUTE_INDEXES)):
         made += [f"CREATE INDEX {table}_{n} ON {table} {each}" for n, each in enumerate(indexes)]

@@ -1,0 +1,69 @@
+"""Updates the generated blocks of a Markdown page.
+
+A block is the text between `<!-- bench:start NAME -->` and `<!-- bench:end NAME -->`. NAME is a
+section of the report, or "machine" for the description of the machine. The marks of the README's
+headline table have no name. The chart of a section is saved as NAME.svg, in a directory with the
+name of the page.
+"""
+
+import re
+from pathlib import Path
+
+from bench.harness.charts import Chart, save_chart
+
+MACHINE, SUMMARY = "machine", ""
+
+
+def marks(name: str) -> tuple[str, str]:
+    suffix = f" {name}" if name else ""
+    return f"<!-- bench:start{suffix} -->", f"<!-- bench:end{suffix} -->"
+
+
+def _split(path: Path, name: str) -> tuple[str, str, str]:
+    """Return the text before, inside and after a block. Raise ValueError if its marks are wrong."""
+    text, (start, end) = path.read_text(encoding="utf-8"), marks(name)
+    if text.count(start) != 1 or text.count(end) != 1 or text.index(start) > text.index(end):
+        raise ValueError(f"{path} must contain one {start} followed by one {end}")
+    before, rest = text.split(start)
+    inside, after = rest.split(end)
+    if "<!-- bench:" in inside:
+        raise ValueError(f"{path} must not contain another mark between {start} and {end}")
+    return before + start, inside, end + after
+
+
+def read_block(path: Path, name: str) -> str:
+    return _split(path, name)[1].strip()
+
+
+def write_block(path: Path, name: str, text: str) -> None:
+    before, _, after = _split(path, name)
+    # Without the blank lines, Markdown would treat the closing mark as a row of a table.
+    path.write_text(f"{before}\n\n{text}\n\n{after}", encoding="utf-8")
+
+
+def section_names(path: Path) -> list[str]:
+    """Return the sections that the page contains, in its order."""
+    names = re.findall(r"<!-- bench:start (\S+) -->", path.read_text(encoding="utf-8"))
+    return [name for name in names if name != MACHINE]
+
+
+def check_update(path: Path, names: list[str], machine: str) -> None:
+    """Raise ValueError if a block is missing, or if the page would mix two machines."""
+    for name in names:
+        read_block(path, name)
+    # The first line describes the hardware. The software may change between runs.
+    recorded, current = (text.partition("\n")[0] for text in (read_block(path, MACHINE), machine))
+    if recorded and recorded != current and set(section_names(path)) - set(names):
+        raise ValueError(
+            f"{path} was measured on another machine. Omit --only to update all of its sections"
+        )
+
+
+def chart_path(path: Path, name: str) -> Path:
+    return path.with_suffix("") / f"{name}.svg"
+
+
+def write_section(path: Path, name: str, text: str, chart: Chart | None) -> None:
+    write_block(path, name, text)
+    if chart:
+        save_chart(chart, chart_path(path, name))
