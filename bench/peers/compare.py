@@ -18,6 +18,7 @@ from bench.harness.timing import percentile
 from bench.peers.interface import DURABILITY, Variant
 
 OPERATIONS = ("get", "put", "new", "batch", "delete")
+WARM_UP_BLOCKS = 100  # of reads, so that caches are filled before timing starts
 
 
 class Process:
@@ -105,6 +106,8 @@ def compare(
     outcomes = {}
     for durability, stores in each_class(variants, count, parent, progress):
         outcomes |= {key: Outcome(sizes) for key, (_, sizes) in stores.items()}
+        for process, _ in stores.values():
+            process.request("block", case="get", seconds=WARM_UP_BLOCKS * block_s)
         for number in range(rounds):
             progress(f"peers, {durability}: round {number + 1} of {rounds}")
             for operation in OPERATIONS:
