@@ -75,7 +75,7 @@ def test_collections_and_drop(data, capsys):
     [
         (["find", "users", "{n: 1}"], "invalid JSON"),
         (["find", "users", '{"$near": 1}'], "$near"),
-        (["query", "users", "{}"], "the pipeline must be a JSON array, got dict"),
+        (["query", "users", "{}"], "the pipeline must be a JSON array, got object"),
         (["query", "users", '["$match"]'], "stage 0"),
         (["drop", "users"], "Pass --yes to confirm"),
     ],

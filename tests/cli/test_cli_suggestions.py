@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -43,7 +44,25 @@ def error_of(tmp_path, monkeypatch, capsys):
         ("cluster membrs", "velocity cluster: unknown action 'membrs'. Did you mean 'members'?"),
         ("find users --limt 1", "velocity find: unknown option '--limt'. Did you mean '--limit'?"),
         ("find users -limit=1", "velocity find: unknown option '-limit'. Did you mean '--limit'?"),
-        ("top --evry 1", "velocity top: unknown option '--evry'"),
+        ("top --evry 1", "velocity top: unknown option '--evry'. Did you mean '--interval'?"),
+        ("quer", "velocity: unknown command 'quer'. Did you mean 'aggregate'?"),
+        ("help find", "velocity: unknown command 'help'. Did you mean '--help'?"),
+        ("dump", "velocity: unknown command 'dump'. Did you mean 'export'?"),
+        ("--json find users", "velocity: unknown option '--json'. Put it after the command"),
+        ("cluster members -x", "velocity cluster members: unknown option '-x'"),
+        (
+            "cluster members -d n1",
+            "velocity cluster members: unknown option '-d'. "
+            "Use --connect with the address of a running node",
+        ),
+        (
+            "import -d shop people p.csv",
+            "velocity import: unexpected argument 'p.csv'. Name the collection with -c",
+        ),
+        (
+            "import --format cvs",
+            "velocity import: argument --format: invalid choice 'cvs'. Did you mean 'csv'?",
+        ),
         (
             "cluster members --jsn",
             "velocity cluster members: unknown option '--jsn'. Did you mean '--json'?",
@@ -145,3 +164,45 @@ def test_advice_for_the_directory_of_a_node(error_of):
         db.create_collection("users")
     error = error_of("put -d node users ada {}")
     assert "connect to the node with --connect" in error and "ClusterConfig" not in error
+
+
+@pytest.mark.parametrize(
+    ("address", "advice"),
+    [
+        ("http://127.0.0.1:1", "HTTP serves only the web UI. Use the server's --listen address"),
+        ("velocity://127.0.0.1:1?timeout=3", "as keyword arguments"),
+        ("127.0.0.1:1,127.0.0.1:2", "use velocity://HOST:PORT,HOST:PORT"),
+    ],
+)
+def test_advice_for_an_invalid_address(address, advice, error_of):
+    assert advice in error_of(f"count users --connect {address}")
+
+
+@pytest.mark.parametrize("action", ["members", "add n2 127.0.0.1:1", "remove n2"])
+def test_advice_for_a_server_that_is_not_a_node(action, error_of):
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        (address,) = server.addresses
+        error = error_of(f"cluster {action} --connect {address}")
+    assert f"the server at {address} is not a cluster node. Start it with" in error
+
+
+@pytest.mark.parametrize(
+    ("node", "level", "warnings"), [(True, "local", 1), (True, "strong", 0), (False, "local", 0)]
+)
+@pytest.mark.parametrize("command", ["put jobs a {}", "import jobs.json -c jobs --id-field id"])
+def test_creating_an_unreplicated_collection_on_a_node_warns_once(
+    command, node, level, warnings, tmp_path, monkeypatch, capsys
+):
+    pytest.importorskip("pysyncobj")
+    monkeypatch.chdir(tmp_path)
+    Path("jobs.json").write_text('{"id": "a"}')
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    cluster = velocity.ClusterConfig("n1", address) if node else None
+    with (
+        velocity.open("db", cluster=cluster, default_consistency=level, timeout=60) as db,
+        nullcontext() if node else velocity.serve(db, address),
+    ):
+        for expected in (warnings, 0):
+            assert main([*command.split(), "--connect", address]) == 0
+            assert capsys.readouterr().err.count("'local', so it is not replicated") == expected
+        assert "a" in db["jobs"]

@@ -319,7 +319,7 @@ def test_failed_import_reports_how_to_resume(tmp_path, load, stored):
     lines[1200] = "{"
     code, _, err = load("\n".join(lines), "-c", "logs", "--auto-id")
     assert code == 2 and "line 1201" in err
-    assert err.endswith("(1200 documents imported). Resume with --skip 1200\n")
+    assert err.endswith("(1200 documents imported). Fix the line and resume with --skip 1200\n")
     lines[1200] = '{"n": 1200}'
     assert load("\n".join(lines), "-c", "logs", "--auto-id", "--skip", "1200")[0] == 0
     assert sorted(fields["n"] for fields in stored("logs").values()) == list(range(1500))

@@ -181,7 +181,7 @@ def test_space_separated_columns(rows, load):
         {"id": 2, "name": "Bo", "age": 4},
     ]
     code, _, err = load(table, "--auto-id", "--format", "csv")
-    assert code == 2 and "the columns may be separated by spaces. Use --separator ' '" in err
+    assert code == 2 and "the columns may be separated by spaces. If so, use --separator ' '" in err
     assert {"id": "1 2 3"} in rows("id\n1 2 3\n", "--separator", ",")
 
 
@@ -615,7 +615,8 @@ def test_dry_run_reports_the_same_as_an_import(load, tmp_path, capsys):
 
 def test_skip_option_resumes_after_an_invalid_line(load, rows):
     lines = '{"id": 1}\n{"id": }\n{"id": 3}'
-    assert "(1 documents imported). Resume with --skip 1" in load(lines, "--id-field", "id")[2]
+    error = load(lines, "--id-field", "id")[2]
+    assert "(1 documents imported). Fix the line and resume with --skip 1" in error
     assert rows(lines, "--skip", "2") == [{"id": 1}, {"id": 3}]
 
 

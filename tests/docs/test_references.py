@@ -19,7 +19,8 @@ FOLDERS = ("bench", "docs", "examples", "tests", "tools", "velocity")
 PATH = re.compile(
     rf"""(?<![\w./*<>-])(
         (?:{"|".join(FOLDERS)})/[\w./-]*\w(?![\w/-]*[*<])  # from the root, but not a glob
-      | [\w/-]+\.(?:c|h|py|pyi|pyx|pxd|pxi|sh)(?![\w/]|\.\w)  # a source file
+      | (?!velocity\.py\b)  # a package, which DOTTED_NAME matches
+        [\w/-]+\.(?:c|h|py|pyi|pyx|pxd|pxi|sh)(?![\w/]|\.\w)  # a source file
       | (?<=`)(?!build/)\w[\w/]*(?=/`)  # a folder, unless the build creates it
     )""",
     re.VERBOSE,

@@ -126,10 +126,8 @@ def test_shared_and_exclusive_opens_exclude_each_other(tmp_path):
         sharer = start(HOLD.replace("60", "0.1"), tmp_path / "data", stderr=subprocess.PIPE)
         output, errors = sharer.communicate()
         assert (output, sharer.returncode) == ("", 1)
-        assert (
-            "Use share=True in every process" in errors
-            and "That process did not open it with share=True" in errors
-        )
+        cause = errors.index("That process did not open it with share=True")
+        assert cause < errors.index("Use share=True in every process")
 
 
 def test_incompatible_settings_are_rejected(tmp_path, owner):

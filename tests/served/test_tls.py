@@ -167,3 +167,28 @@ def test_a_write_is_not_sent_over_a_connection_that_was_lost_while_idle(tmp_path
         velocity.serve(db, f"127.0.0.1:{port}", tls=tls),
     ):
         assert c.put("a", {}) == 2
+
+
+@pytest.mark.parametrize(
+    ("server", "tls", "advice"),
+    [
+        ("node", None, "The server may require TLS"),
+        ("elsewhere", certificates("node"), "not valid for this host.*the certificate lists"),
+        ("node", certificates("node", ca="stranger-ca"), "not trusted.*Use the CA that issued"),
+        # The reset of the connection can overtake the server's alert.
+        ("node", certificates("stranger"), "CA that the server trusts|trusts the CA of the client"),
+    ],
+)
+def test_each_mistake_has_its_own_advice(server, tls, advice):
+    with serving(server) as address, pytest.raises(UnavailableError, match=advice) as failed:
+        velocity.connect(address, tls=tls, timeout=1)
+    assert "_ssl.c" not in str(failed.value) and "velocity serve" not in str(failed.value)
+
+
+def test_advice_for_a_server_without_tls():
+    with (
+        velocity.open() as db,
+        velocity.serve(db, "127.0.0.1:0") as server,
+        pytest.raises(UnavailableError, match="does not use TLS|that the server uses TLS"),
+    ):
+        velocity.connect(*server.addresses, tls=certificates("node"), timeout=1)

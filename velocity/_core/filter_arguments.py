@@ -11,7 +11,7 @@ from typing import Any
 from velocity._core.errors import QueryError
 from velocity._core.filter_errors import ArgumentError, on_field
 from velocity._core.interrupts import reraise_interrupt
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import did_you_mean, suggest_or_list
 
 FIELD_OPERATORS = (
     "$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$exists", "$type", "$regex",
@@ -68,14 +68,16 @@ def unknown_operator(op: str, field: str | None) -> str:
     """Return the message for an operator that is not valid in a condition on a field."""
     if op in _top_level_operators():
         return f"{op} is a top-level operator and cannot be used{on_field(field) or ' on a value'}"
-    return f"unknown query operator {op!r:.80}{on_field(field)}{did_you_mean(op, FIELD_OPERATORS)}"
+    hint = suggest_or_list(op, FIELD_OPERATORS)
+    return f"unknown query operator {op!r:.80}{on_field(field)}{hint}"
 
 
 def unknown_top_level_operator(op: str) -> str:
     """Return the message for an operator that is not valid in place of a field name."""
     if op in FIELD_OPERATORS:
         return f"{op} must be applied to a field, as in {{'field': {{{op!r}: ...}}}}"
-    return f"unknown top-level query operator {op!r:.80}{did_you_mean(op, _top_level_operators())}"
+    hint = suggest_or_list(op, _top_level_operators())
+    return f"unknown top-level query operator {op!r:.80}{hint}"
 
 
 def _top_level_operators() -> list[str]:

@@ -2,23 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import islice
 
 # They bound the time that building one message takes.
 NAME_LENGTH_MAX = 64
 CANDIDATES_MAX = 1000
 
+# Common guesses for which the most similar spelling is wrong or does not exist.
+_SYNONYMS = {
+    "$mean": "$avg", "$average": "$avg", "$notin": "$nin", "integer": "int",
+    "mode": "storage_mode", "sync": "sync_writes", "path": "data_dir",
+    "health": "status", "list": "collections", "dump": "export",
+}  # fmt: skip
 
-def did_you_mean(name: object, candidates: Iterable[str]) -> str:
-    """Return ". Did you mean 'x'?" for the nearest candidate, or "" if none is near.
+
+def nearest(name: object, candidates: Iterable[str]) -> str | None:
+    """Return the candidate that `name` most likely stands for, or None if none is near.
 
     Case is ignored. Only the first CANDIDATES_MAX candidates are compared.
     """
     if not isinstance(name, str) or len(name) > NAME_LENGTH_MAX:
-        return ""
+        return None
     import difflib  # only errors need it
 
     folded = {each.casefold(): each for each in islice(candidates, CANDIDATES_MAX) if each != name}
-    nearest = difflib.get_close_matches(name.casefold(), folded, n=1, cutoff=0.7)
-    return f". Did you mean {folded[nearest[0]]!r}?" if nearest else ""
+    text = name.casefold()
+    transposed = (text[:i] + text[i + 1] + text[i] + text[i + 2 :] for i in range(len(text) - 1))
+    for guess in (text, _SYNONYMS.get(text, text), *transposed):
+        if guess in folded:
+            return folded[guess]
+    similar = difflib.get_close_matches(text, folded, n=1, cutoff=0.7)
+    return folded[similar[0]] if similar else None
+
+
+def did_you_mean(name: object, candidates: Iterable[str]) -> str:
+    """Return ". Did you mean 'x'?" for the nearest candidate, or "" if none is near."""
+    found = nearest(name, candidates)
+    return "" if found is None else f". Did you mean {found!r}?"
+
+
+def suggest_or_list(name: object, candidates: Collection[str]) -> str:
+    """Like `did_you_mean`, but return ": expected one of a, b" if no candidate is near."""
+    return did_you_mean(name, candidates) or f": expected one of {', '.join(candidates)}"

@@ -53,7 +53,7 @@ def test_size_that_suggests_the_wrong_unit_is_logged(tmp_path, caplog):
     with velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size=16 * 2**20) as db:
         db.create_collection("users").put("a", {})
     (text,) = texts(caplog, logging.WARNING)
-    assert "cache_size=16777216 is in megabytes, so it means 16 TiB" in text
+    assert "cache_size=16777216 is in MiB, so it means 16 TiB" in text
     caplog.clear()
     velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size="16MB").close()
     velocity.open(max_memory="1GiB").close()

@@ -157,7 +157,7 @@ def test_a_provider_that_fails_to_load(scheme, install, source, reason):
     ("addresses", "reason"),
     [
         ([f"velocity://ada:{PASSWORD}@localhost:1"], "must not have credentials"),
-        ([f"velocity://localhost:1/?password={PASSWORD}"], "must not have credentials"),
+        ([f"velocity://localhost:1/?password={PASSWORD}"], "must not have parameters"),
         ([f"my_db://ada:{PASSWORD}@localhost"], "unknown URL scheme 'my_db'"),
         ([f" velocity://ada:{PASSWORD}@localhost"], "unknown URL scheme ' velocity'"),
         (

@@ -7,10 +7,12 @@ import pytest
 import velocity
 from velocity import QueryError, Schema, SchemaError
 from velocity._core.filter import Filter
+from velocity._core.filter_arguments import FIELD_OPERATORS
 
+LISTED = f": expected one of {', '.join(FIELD_OPERATORS)}"
 FILTERS = [
     ({"age": {"$gtt": 1}}, "unknown query operator '$gtt' on field 'age'. Did you mean '$gt'?"),
-    ({"age": {"$paint": 1}}, "unknown query operator '$paint' on field 'age'"),
+    ({"age": {"$paint": 1}}, f"unknown query operator '$paint' on field 'age'{LISTED}"),
     ({"$orr": []}, "unknown top-level query operator '$orr'. Did you mean '$or'?"),
     ({"$gt": 1}, "$gt must be applied to a field, as in {'field': {'$gt': ...}}"),
     ({"age": {"$or": []}}, "$or is a top-level operator and cannot be used on field 'age'"),
@@ -24,7 +26,7 @@ FILTERS = [
     ),
     (
         {"parts": {"$elemMatch": {"k": 1}, "$paint": 1}},
-        "unknown query operator '$paint' on field 'parts'",
+        f"unknown query operator '$paint' on field 'parts'{LISTED}",
     ),
 ]
 

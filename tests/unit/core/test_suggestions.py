@@ -23,3 +23,12 @@ def test_the_work_is_bounded():
     assert did_you_mean("usres", itertools.repeat("jobs")) == ""
     long = "x" * NAME_LENGTH_MAX
     assert did_you_mean(long + "x", [long]) == ""
+
+
+def test_transposed_letters_are_recognized_in_short_names():
+    assert did_you_mean("cvs", ["tsv", "csv"]) == ". Did you mean 'csv'?"
+
+
+def test_a_synonym_takes_precedence_over_a_similar_spelling():
+    assert did_you_mean("$mean", ["$median", "$avg"]) == ". Did you mean '$avg'?"
+    assert did_you_mean("$average", ["$sum"]) == ""

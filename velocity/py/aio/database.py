@@ -13,7 +13,7 @@ import inspect
 import os
 from collections.abc import AsyncIterator, Callable, Generator, Mapping
 from types import TracebackType
-from typing import Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.multiplexed import runner_of
@@ -315,7 +315,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             found = await self._runner.wait(find, name, type)
         else:
             found = find(name, type)
-        return self._handle(found) if type is None else AsyncTypedCollection(found, self._runner)
+        if type is None:
+            return self._handle(found)
+        return AsyncTypedCollection(found, self._runner, self._handle(found.untyped))
 
     async def create_collection(
         self,
@@ -461,6 +463,14 @@ class _Opening:
 
     def __await__(self) -> Generator[Any, None, AsyncVelocityDB]:
         return self._open().__await__()
+
+    if not TYPE_CHECKING:  # type checkers must still report the missing attribute
+
+        def __getattr__(self, name: str) -> Any:
+            raise AttributeError(
+                f"cannot access {name!r}: the database is not open yet. Use `await` or "
+                "`async with` on the result of velocity.aio.open or velocity.aio.connect"
+            )
 
     async def _open(self) -> AsyncVelocityDB:
         runner = Runner()

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from velocity.py.aio.wrappers import AsyncWrapper, reads, scans, streamed, waits, writes
 from velocity.py.api.typed import TypedCollection
+from velocity.py.runtime.runner import Runner
+
+if TYPE_CHECKING:
+    from velocity.py.aio.database import AsyncCollection
 
 T = TypeVar("T")
 
@@ -16,9 +20,19 @@ class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
 
     Get one with `await db.collection(name, type=...)`. It is not a mapping, but `async for` yields
     its ids.
+
+    Attributes:
+        untyped: The underlying `AsyncCollection`, for all other methods and for access to a
+            document's id, version and timestamps.
+        type: The type of the instances.
     """
 
-    __slots__ = ()
+    __slots__ = ("type", "untyped")
+
+    def __init__(self, sync: TypedCollection[T], runner: Runner, untyped: AsyncCollection) -> None:
+        super().__init__(sync, runner)
+        self.untyped = untyped
+        self.type = sync.type
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncTypedCollection {self._sync!r}>"

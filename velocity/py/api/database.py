@@ -54,6 +54,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 SUGGESTIONS_MAX = 100  # with more collections than this, a failed lookup suggests no name
+_CREATE_ADVICE = ". Create it with "  # in the error of a backend for a missing collection
 
 
 def _by_name(
@@ -192,8 +193,9 @@ class VelocityDB:
 
         Args:
             name: The name of the collection.
-            schema: A `Schema` or its dict form, which all documents must satisfy. None allows any
-                fields.
+            schema: A `Schema` that all documents must satisfy, or its dict form, such as
+                `{"fields": {"name": "string"}}`. A dict without `fields` validates nothing. None
+                allows any fields.
             consistency: The collection's consistency level, which cannot be changed later. None
                 selects the database's `default_consistency`.
             if_not_exists: Return the collection if it already exists, instead of raising an error.
@@ -279,15 +281,16 @@ class VelocityDB:
                     return handle
 
     def _suggest_name(self, error: NotFoundError, name: str) -> None:
-        """Append the nearest collection name to the message, unless a server has done so."""
+        """Add the nearest collection name to the message, unless a server has done so."""
         if not self._suggests_names or "Did you mean" in str(error):
             return
         try:
             names = self._backend.list_collections()
         except VelocityError:  # must not replace the original error
             return
-        if len(names) <= SUGGESTIONS_MAX:
-            error.args = (f"{error}{did_you_mean(name, names)}",)
+        if len(names) <= SUGGESTIONS_MAX and (hint := did_you_mean(name, names)):
+            missing, _, call = str(error).partition(_CREATE_ADVICE)
+            error.args = (missing + hint + (call and f" Otherwise, create it with {call}"),)
 
     def _forget_handles(self, names: list[str]) -> None:
         with self._handles_lock:
@@ -313,6 +316,7 @@ class VelocityDB:
         try:
             self._backend.drop_collection(name)
         except NotFoundError as error:
+            error.args = (str(error).partition(_CREATE_ADVICE)[0],)
             self._suggest_name(error, name)
             raise
         finally:

@@ -46,7 +46,7 @@ def open(
             is `"memory-first"` with a data directory, and `"memory-only"` without one.
         default_consistency: The consistency level of new collections that do not specify one.
         cache_size: The size of the cache in the `hybrid` and `persistent` modes and with
-            `read_only`, in megabytes (100 by default) or as a string such as `"2GiB"`.
+            `read_only`, in MiB (100 by default) or as a string such as `"2GiB"`.
         max_memory: The memory limit in the `memory-only` and `memory-first` modes, in bytes or as
             a string such as `"64MB"`. A write that would exceed it raises `MemoryLimitError`.
         evict: At `max_memory`, evict the least used documents instead of rejecting writes.

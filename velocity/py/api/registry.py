@@ -86,10 +86,15 @@ def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Back
 def _velocity_url(url: str, options: ConnectOptions) -> Backend:
     """velocity://HOST:PORT[,HOST:PORT...]"""
     addresses = url.partition("://")[2].removesuffix("/")
-    if "@" in addresses or "?" in addresses:  # errors quote an address, which would show a password
+    # Reject these first: errors quote an address, which would show a password.
+    if "@" in addresses:
         raise ConfigError(
-            "a velocity:// URL must not have credentials or parameters. Pass tls=TLSConfig(...) to "
-            "authenticate"
+            "a velocity:// URL must not have credentials. Pass tls=TLSConfig(...) to authenticate"
+        )
+    if "?" in addresses:
+        raise ConfigError(
+            "a velocity:// URL must not have parameters. Remove them, or pass them to "
+            "velocity.connect as keyword arguments"
         )
     return backend_for_addresses(addresses.split(","), options)
 
@@ -141,10 +146,12 @@ def _installed(scheme: str) -> Factory:
     found = {point.value: point for point in _entry_points() if point.name.lower() == scheme}
     if not found:
         known = sorted(_schemes())
-        raise ConfigError(
-            f"unknown URL scheme {scheme!r}: expected one of {', '.join(known)}"
-            + (did_you_mean(scheme, known) or ". Install the package that provides its backend")
-        )
+        if scheme in ("http", "https"):
+            hint = ". HTTP serves only the web UI. Use the server's --listen address, as HOST:PORT"
+        else:
+            hint = did_you_mean(scheme, known) or ". Install the package that provides its backend"
+        expected = " or ".join(map(repr, known))
+        raise ConfigError(f"unknown URL scheme {scheme!r}: expected {expected}{hint}")
     if len(found) > 1:
         raise ConfigError(
             f"several packages provide the URL scheme {scheme!r}: {', '.join(sorted(found))}. "

@@ -33,6 +33,8 @@ Progress = Callable[[int], object]  # called with the number of documents so far
 class BackupReport:
     """The result of `VelocityDB.backup`.
 
+    In the constructor and in `dataclasses.asdict`, `full` is named `whole`.
+
     Attributes:
         documents: The number of documents in the database.
         changes: The number of documents and deletions in the file.

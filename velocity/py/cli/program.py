@@ -1,6 +1,7 @@
 """The entry point: parses the arguments, runs a command and converts errors to exit codes.
 
-0: success. 1: not found, or problems found. 2: invalid input, described in one line on stderr.
+0: success. 1: document or collection not found, or problems found. 2: invalid input, including a
+missing database, described in one line on stderr.
 """
 
 from __future__ import annotations
@@ -48,7 +49,8 @@ CLI_ADVICE = {
 }
 EPILOG = """\
 Run 'velocity COMMAND --help' for the options and examples of a command.
-Exit codes: 0 success, 1 not found or problems found, 2 invalid input."""
+Exit codes: 0 success; 1 document or collection not found, or problems found;
+2 invalid input, or database not found."""
 
 
 def make_parser() -> Parser:
@@ -90,6 +92,8 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         message = f"unexpected argument {extra[0]!r:.80}"
         if options.on_database and not (options.data_dir or getattr(options, "connect", None)):
             message += f". Did you mean -d {shlex.quote(extra[0]):.80}?"
+        elif options.command == "import" and options.collection is None:
+            message += ". Name the collection with -c"
         command.error(message)
     if options.data_dir is not None and not options.on_database:
         command.error("this command takes no data directory")

@@ -18,6 +18,7 @@ from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
 from velocity.py.wire.handshake import STOP_NOTICE
+from velocity.py.wire.tls_errors import without_internals
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 # A connection to a vanished peer fails after 30 seconds: idle time, interval, probe count.
@@ -204,4 +205,4 @@ def reason(error: BaseException) -> str:
         return "connection refused"
     if isinstance(error, VelocityError):
         return str(error)
-    return getattr(error, "strerror", None) or str(error) or type(error).__name__
+    return without_internals(getattr(error, "strerror", None) or str(error)) or type(error).__name__

@@ -27,7 +27,8 @@ from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.frames import HELLO, Message
-from velocity.py.wire.handshake import hello, read_welcome
+from velocity.py.wire.handshake import SHUTTING_DOWN, hello, read_welcome
+from velocity.py.wire.tls_errors import tls_mistake
 
 SILENCE_MAX = 3600.0  # maximum seconds without a reply before the server is probed
 SILENCE_SHORT = 0.1  # used instead if the timeout is below SILENCE
@@ -159,24 +160,39 @@ class Pool:
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the first address that responds. Failed addresses move to the end."""
+        failures: dict[str, tuple[str, str]] = {}  # the cause and the remedy, by address
         while True:
-            errors = []
             for address in [only] if only else list(self.addresses):
                 try:
                     return self._open(address, max(end - time.monotonic(), 0.01))
                 except BROKEN as error:
                     reraise_interrupt(error)
-                    errors.append(f"{address.text}: {reason(error)}")
+                    # An earlier cause is more precise than a later reset, which can overtake a TLS
+                    # alert, or than the timeout of the last attempt, which has little time.
+                    if mistake := tls_mistake(error):
+                        failures[address.text] = mistake
+                    elif address.text not in failures or not (
+                        isinstance(error, TimeoutError) or _is_dropped(error)
+                    ):
+                        failures[address.text] = self._diagnose(address, error)
                     self.addresses = [each for each in self.addresses if each is not address]
                     self.addresses.append(address)
             if time.monotonic() + PAUSE >= end:
                 break
             time.sleep(PAUSE)
-        raise UnavailableError(
-            f"cannot connect to a server ({'; '.join(errors)}). Check the address, or start a "
-            "server with `velocity serve`",
-            "not-applied",
-        )
+        causes = "; ".join(f"{text}: {cause}" for text, (cause, _) in failures.items())
+        remedies = ". ".join(dict.fromkeys(remedy for _, remedy in failures.values()))
+        raise UnavailableError(f"cannot connect to a server ({causes}). {remedies}", "not-applied")
+
+    def _diagnose(self, address: Address, error: BaseException) -> tuple[str, str]:
+        """Return the cause and the remedy of a failure that `tls_mistake` does not recognize."""
+        if not _is_dropped(error) or address.path is not None:
+            return reason(error), "Check the address, or start a server with `velocity serve`"
+        if self._tls is None:
+            remedy = "The server may require TLS. If so, pass tls=TLSConfig(...)"
+        else:
+            remedy = "Check that the server uses TLS and trusts the CA of the client's certificate"
+        return "the server closed the connection during the handshake", remedy
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connected = connected_to(address, timeout)
@@ -210,6 +226,13 @@ class Pool:
                     self._idle.remove(connection)
                     connection.close()
             raise
+
+
+def _is_dropped(error: BaseException) -> bool:
+    """Return whether the server closed the connection without giving a reason."""
+    if isinstance(error, (ConnectionResetError, BrokenPipeError, EOFError)):
+        return str(error) != SHUTTING_DOWN
+    return type(error).__name__ in ("SSLEOFError", "SSLZeroReturnError")  # without importing ssl
 
 
 def _silence(timeout: float) -> float:

@@ -27,7 +27,7 @@ from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
-from velocity.py.wire.addresses import address_of
+from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
@@ -189,13 +189,24 @@ class RemoteAdmin(Admin):
         return Cluster(lambda *args: self._backend.call("cluster", None, *args))
 
 
+def _server_address(text: str) -> Address:
+    try:
+        return address_of(text).anchored()
+    except ConfigError as error:
+        if not isinstance(text, str) or "," not in text:
+            raise
+        raise ConfigError(
+            f"{error}. For several servers, use velocity://HOST:PORT,HOST:PORT"
+        ) from None
+
+
 def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBackend:
     """Connect to the first of these servers that responds."""
     if not addresses:
         raise ConfigError(
             "connect requires at least one address, such as 127.0.0.1:7101 or unix:PATH"
         )
-    known = [address_of(each).anchored() for each in addresses]
+    known = [_server_address(each) for each in addresses]
     for address in known:
         address.require_tls(options.tls, options.insecure)
     pool = Pool(known, options.timeout, options.tls)

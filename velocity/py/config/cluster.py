@@ -131,6 +131,8 @@ def _from_mapping(kind: type[_Settings], settings: Mapping[str, Any], noun: str)
 class Member:
     """The status of one cluster node, as returned by `db.cluster.members()`.
 
+    In the constructor and in `dataclasses.asdict`, `error` is named `trouble`.
+
     Attributes:
         node_id: The id of the node.
         address: The address on which it listens.

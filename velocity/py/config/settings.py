@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import did_you_mean, suggest_or_list
 from velocity.py.config.sizes import size_of
 from velocity.py.records.enums import Consistency, StorageMode, choices
 
@@ -37,7 +37,7 @@ MEGABYTE = 1 << 20
 # Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
 MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
-CACHE_SIZE = 100  # the default, in megabytes
+CACHE_SIZE = 100  # the default, in MiB
 CACHE_SIZE_MAX = 1 << 50  # bytes; larger sizes are clamped
 IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
 _PATH_OR_NONE = "a path, or None for an in-memory database"
@@ -92,8 +92,8 @@ def path_setting(name: str, value: object, allowed: str = "a path") -> str:
 
 
 def _cache_size(value: object) -> float:
-    """Return the cache size in megabytes."""
-    allowed = "a positive number of megabytes (at most 2**43) or a string such as '64MB'"
+    """Return the cache size in MiB."""
+    allowed = "a positive number of MiB (at most 2**43) or a string such as '64MB'"
     size = size_of(value) if isinstance(value, str) else None
     if size is not None:
         value = size // MEGABYTE if size % MEGABYTE == 0 else size / MEGABYTE
@@ -178,7 +178,7 @@ class Config:
         default_consistency: Consistency level of collections that are created without one:
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
             `"local"`.
-        cache_size: Size of the document cache in `hybrid` and `persistent` mode, in megabytes or as
+        cache_size: Size of the document cache in `hybrid` and `persistent` mode, in MiB or as
             a size string. Default: 100. Any other value also limits the cache of a read-only
             process in `memory-first` mode.
         max_memory: Memory limit in `memory-only` and `memory-first` mode, in bytes or as a size
@@ -268,8 +268,7 @@ class Config:
         if unknown:
             name = next(iter(unknown))
             known = [field.name for field in fields(self)]
-            hint = did_you_mean(name, known) or f": expected one of {', '.join(known)}"
-            raise ConfigError(f"unknown setting {name!r:.80}{hint}")
+            raise ConfigError(f"unknown setting {name!r:.80}{suggest_or_list(name, known)}")
         if default is not None and not callable(default):
             _reject("default", default, "a callable or None")
         directory = _directory(data_dir)

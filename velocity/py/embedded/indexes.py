@@ -156,7 +156,9 @@ def drop(collection: CollectionBase, name: str) -> None:
     def remove(metadata: Metadata) -> None:
         kept = [stored for stored in _definitions(metadata) if stored["name"] != name]
         if len(kept) == len(_definitions(metadata)):
-            hint = did_you_mean(name, (stored["name"] for stored in kept))
+            names = [stored["name"] for stored in kept]
+            existing = f". Existing indexes: {', '.join(names)}" if names else ""
+            hint = did_you_mean(name, names) or existing
             raise NotFoundError(f"collection {collection.name!r} has no index {name!r}{hint}")
         if kept:
             metadata["indexes"] = kept

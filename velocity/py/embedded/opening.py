@@ -273,7 +273,7 @@ def _open_waiting(config: Config, entry: _Directory) -> OpenEngine:
 
 
 def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
-    warn_of_unit("cache_size", config.cache_size, "megabytes", config.cache_size * MEGABYTE)
+    warn_of_unit("cache_size", config.cache_size, "MiB", config.cache_size * MEGABYTE)
     warn_of_unit("max_memory", config.max_memory or 0, "bytes", config.max_memory or 0)
     started = time.monotonic()
     engine = OpenEngine(**config.engine_settings())

@@ -251,12 +251,18 @@ class Schema(SchemaAliases):
             )
         if not isinstance(d, Mapping):
             raise SchemaError(f"schema must be a Schema or a dict, got {type(d).__name__}")
-        _check_keys(d, ("name", "strict", "fields"), "schema")
+        try:
+            _check_keys(d, ("name", "strict", "fields"), "schema")
+            schema = cls(d.get("name", ""), d.get("strict", False))
+        except SchemaError as error:
+            if "fields" in d or str(error).endswith("?"):  # it already has a suggestion
+                raise
+            example = "{'fields': {'name': 'string'}}"
+            raise SchemaError(f"{error}. Put the fields under 'fields', as in {example}") from None
         fields = d.get("fields", {})
         if not isinstance(fields, Mapping):
             kind = type(fields).__name__
             raise SchemaError(f"schema fields must be a dict of names and definitions, got {kind}")
-        schema = cls(d.get("name", ""), d.get("strict", False))
         for name, field in fields.items():
             if not isinstance(field, Mapping):
                 field = {"type": field}
@@ -272,7 +278,8 @@ class Schema(SchemaAliases):
 
         A field without a default is required, unless its type allows `None`. To set `indexed`,
         `unique`, `fulltext`, `required` or `type`, use the `metadata` of a dataclass field or the
-        `json_schema_extra` of a pydantic field.
+        `json_schema_extra` of a pydantic field. Validators and constraints such as `ge` are not
+        copied.
 
         Args:
             model: A dataclass, pydantic model, msgspec `Struct` or `TypedDict`.

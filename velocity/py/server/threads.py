@@ -38,6 +38,7 @@ from velocity.py.wire.frames import (
     FrameError,
 )
 from velocity.py.wire.handshake import HELLO_MAX, STOP_NOTICE, check_hello
+from velocity.py.wire.tls_errors import without_internals
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
@@ -186,7 +187,8 @@ class ThreadServer:
             pass  # the client has disconnected
         except OSError as error:
             if not isinstance(error, ConnectionError):
-                logger.warning("closed the connection from %s: %s", origin, error)
+                cause = without_internals(str(error))
+                logger.warning("closed the connection from %s: %s", origin, cause)
         finally:
             session.close()
             with self._lock:

@@ -29,7 +29,13 @@ from velocity.py.shared.owner import Service, own, socket_of
 from velocity.py.wire.addresses import Address
 
 PAUSE = 0.01  # seconds between attempts to reach an owner
-OWNER_UNREACHABLE = "That process did not open it with share=True, or is not responding"
+
+
+def owner_unreachable(locked: DatabaseLockedError) -> str:
+    """Return the message of a lock error, with the reason why sharing failed before its advice."""
+    holder, separator, advice = str(locked).partition(". Use share=True")
+    cause = "That process did not open it with share=True, or is not responding"
+    return f"{holder}. {cause}{separator}{advice}"
 
 
 def anchored(config: Config) -> Config:
@@ -104,7 +110,7 @@ class SharedPool(Pool):
                     "not responding"
                 )
             except DatabaseLockedError as error:
-                cause = f"{error}. {OWNER_UNREACHABLE}"
+                cause = owner_unreachable(error)
             if time.monotonic() >= end:
                 raise UnavailableError(cause, "not-applied")
             time.sleep(PAUSE)

@@ -9,7 +9,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.fork import OwnerBackend
-from velocity.py.shared.guest import OWNER_UNREACHABLE, PAUSE, SharedBackend, SharedPool, anchored
+from velocity.py.shared.guest import PAUSE, SharedBackend, SharedPool, anchored, owner_unreachable
 
 
 def open_shared(config: Config) -> Backend:
@@ -27,5 +27,5 @@ def open_shared(config: Config) -> Backend:
             pool.keep(connection)
             return SharedBackend(config, pool)
         if time.monotonic() >= end:
-            raise DatabaseLockedError(f"{locked}. {OWNER_UNREACHABLE}", locked.pid)
+            raise DatabaseLockedError(owner_unreachable(locked), locked.pid)
         time.sleep(PAUSE)

@@ -18,6 +18,7 @@ HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepte
 # recognize a request that was not executed and can be resent.
 STOPS = "the server stops: connect again, or to another"
 STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
+SHUTTING_DOWN = "the server is shutting down"
 
 
 def hello(name: bytes) -> bytes:
@@ -60,5 +61,5 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
         raise invalid
     if refused:
         error = error_of(about)
-        raise EOFError("the server is shutting down") if str(error) == STOPS else error
+        raise EOFError(SHUTTING_DOWN) if str(error) == STOPS else error
     return about

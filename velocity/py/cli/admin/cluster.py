@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
+from velocity._core.errors import ConfigError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin.certificates import checked_host, make_certificates
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.database import connect_to
@@ -81,8 +85,24 @@ def _add_node_connection(parser: Parser) -> None:
     add_connection(parser, "address of any running node (required)")
 
 
-def run_members(options: argparse.Namespace) -> int:
+@contextmanager
+def _connect_to_node(options: argparse.Namespace) -> Iterator[VelocityDB]:
+    """Connect, and replace the library's advice if the server turns out not to be a node."""
     with connect_to(options) as db:
+        try:
+            yield db
+        except ConfigError as error:
+            if "not part of a cluster" not in str(error):
+                raise
+            where = "" if "://" in options.connect else f" at {options.connect}"  # no passwords
+            raise InputError(
+                f"the server{where} is not a cluster node. "
+                "Start it with `velocity serve --node-id NAME`"
+            ) from None
+
+
+def run_members(options: argparse.Namespace) -> int:
+    with _connect_to_node(options) as db:
         members, lags = db.cluster.members(), db.cluster.lags()
     if options.json:
         for member in members:
@@ -101,13 +121,13 @@ def run_members(options: argparse.Namespace) -> int:
 
 
 def run_add(options: argparse.Namespace) -> int:
-    with connect_to(options) as db:
+    with _connect_to_node(options) as db:
         db.cluster.add_node(options.name, options.address)
     return 0
 
 
 def run_remove(options: argparse.Namespace) -> int:
-    with connect_to(options) as db:
+    with _connect_to_node(options) as db:
         db.cluster.remove_node(options.name)
     return 0
 

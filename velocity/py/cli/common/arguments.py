@@ -8,7 +8,7 @@ import sys
 from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import did_you_mean, nearest
 from velocity.py.runtime.aliases import spellings
 
 EXIT_INPUT = 2
@@ -103,7 +103,10 @@ class Parser(argparse.ArgumentParser):
 
     def _check_command(self, word: str) -> None:
         if word not in self.commands:
-            suggestion = did_you_mean(word, self.visible_commands)
+            if f"--{word}" in self.visible_options:
+                suggestion = f". Did you mean '--{word}'?"
+            else:
+                suggestion = _suggest_current(word, self.commands)
             self.error(f"unknown {self._command_noun} {word!r:.80}{suggestion}")
 
     def _is_option(self, word: str) -> bool:
@@ -118,11 +121,21 @@ class Parser(argparse.ArgumentParser):
         if word[:1] != "-" or word == "-" or " " in word or _NEGATIVE_NUMBER.match(word):
             return False
         name = word.partition("=")[0]
-        names = [each for each in self.visible_options if each.startswith("--")]
-        hint = did_you_mean(name, names)
-        if not hint and not word.startswith("--"):
-            hint = ". Put -- before an argument that starts with '-'"
-        self.error(f"unknown option {name!r:.80}{hint}")
+        self.error(f"unknown option {name!r:.80}{self._option_hint(name)}")
+
+    def _option_hint(self, name: str) -> str:
+        """Return the advice for an unknown option, or ""."""
+        if any(name in command.visible_options for command in self.commands.values()):
+            return f". Put it after the {self._command_noun}"
+        if name in ("-d", "--data-dir") and "--connect" in self.visible_options:
+            return ". Use --connect with the address of a running node"
+        names = [each for each in self._options() if spellings(each)[0] in self.visible_options]
+        if hint := _suggest_current(name, [each for each in names if each.startswith("--")]):
+            return hint
+        takes_arguments = not all(action.option_strings for action in self.arguments)
+        if takes_arguments and not self.commands and not name.startswith("--"):
+            return ". Put -- before an argument that starts with '-'"
+        return ""
 
     def _options(self) -> dict[str, argparse.Action]:
         return {name: action for action in self.arguments for name in action.option_strings}
@@ -137,6 +150,12 @@ class Parser(argparse.ArgumentParser):
     def _option(self, name: str) -> argparse.Action | None:
         matches = self._matches(name)
         return self._options()[matches[0]] if len(matches) == 1 else None
+
+
+def _suggest_current(name: str, candidates: Collection[str]) -> str:
+    """Like `did_you_mean`, but suggest the current name if the nearest candidate is an alias."""
+    found = nearest(name, candidates)
+    return "" if found is None else f". Did you mean {spellings(found)[0]!r}?"
 
 
 def one_of(choices: Collection[str]) -> dict[str, Any]:

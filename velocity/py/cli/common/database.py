@@ -4,8 +4,15 @@ from __future__ import annotations
 
 import argparse
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-from velocity._core.errors import DatabaseLockedError, NotFoundError
+from velocity._core.errors import (
+    DatabaseLockedError,
+    NotFoundError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
@@ -18,6 +25,7 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.client.connection import connected_to
+from velocity.py.records.enums import Consistency
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
 
@@ -90,3 +98,28 @@ def collection_of(db: VelocityDB, name: str) -> Collection:
         hint = did_you_mean(name, names) or existing
         raise NotFoundError(f"collection {name!r} does not exist{hint}")
     return db.collection(name)
+
+
+@contextmanager
+def warn_if_unreplicated(options: argparse.Namespace, db: VelocityDB, name: str) -> Iterator[None]:
+    """Print a warning if the block creates `name` as a `local` collection on a cluster node."""
+    new_on_node = _is_missing_on_node(db, name)
+    yield
+    if new_on_node and db.collection(name).consistency is Consistency.LOCAL:
+        warn(
+            options,
+            f"created collection {name!r} with consistency level 'local', so it is not replicated "
+            "to other nodes. To replicate new collections, set default_consistency on every node, "
+            "or create them in Python with consistency='strong'",
+        )
+
+
+def _is_missing_on_node(db: VelocityDB, name: str) -> bool:
+    try:
+        db.cluster.members()
+        db.collection(name)  # unlike `in`, this finds a local collection without a majority
+    except (NotFoundError, UnavailableError):  # only an unknown name requires a majority
+        return True
+    except VelocityError:  # not a node
+        return False
+    return False

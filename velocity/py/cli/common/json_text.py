@@ -159,9 +159,15 @@ def load_json(text: str) -> Any:
         raise InputError("invalid JSON: nested too deeply") from None
 
 
+def json_type(value: object) -> str:
+    """Return the JSON name of a parsed value's type, for an error message."""
+    names = {dict: "object", list: "array", str: "string", bool: "boolean", type(None): "null"}
+    return {**names, int: "number", float: "number"}.get(type(value), type(value).__name__)
+
+
 def load_fields(text: str, subject: str = "the value") -> dict[str, Any]:
     """Parse a JSON object. Raises InputError, which refers to the text as `subject`."""
     fields = load_json(text)
     if not isinstance(fields, dict):
-        raise InputError(f"{subject} must be a JSON object, got {type(fields).__name__}")
+        raise InputError(f"{subject} must be a JSON object, got {json_type(fields)}")
     return fields

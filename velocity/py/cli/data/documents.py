@@ -9,7 +9,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import standard_input
-from velocity.py.cli.common.database import collection_of, open_database
+from velocity.py.cli.common.database import collection_of, open_database, warn_if_unreplicated
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields, print_result
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
@@ -97,7 +97,8 @@ def run_put(options: argparse.Namespace) -> int:
         _read_standard_input() if options.fields == "-" else options.fields, "the document"
     )
     with open_database(options, create=True) as db:
-        collection = db.create_collection(options.collection, if_not_exists=True)
+        with warn_if_unreplicated(options, db, options.collection):
+            collection = db.create_collection(options.collection, if_not_exists=True)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0

@@ -9,7 +9,13 @@ from typing import Any
 
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, load_fields, load_json, print_result
+from velocity.py.cli.common.json_text import (
+    dump_json,
+    json_type,
+    load_fields,
+    load_json,
+    print_result,
+)
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.cli.data.documents import with_metadata
@@ -119,7 +125,7 @@ def run_count(options: argparse.Namespace) -> int:
 def run_aggregate(options: argparse.Namespace) -> int:
     pipeline = load_json(options.pipeline)
     if not isinstance(pipeline, list):
-        raise InputError(f"the pipeline must be a JSON array, got {type(pipeline).__name__}")
+        raise InputError(f"the pipeline must be a JSON array, got {json_type(pipeline)}")
     stages = {name for stage in pipeline if isinstance(stage, dict) for name in stage}
     writes = stages & {"$out", "$merge"}
     with open_database(options, read_only=not writes) as db:

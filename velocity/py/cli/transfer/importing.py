@@ -19,7 +19,7 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, open_stream, print_notice
-from velocity.py.cli.common.database import MANIFEST, open_database
+from velocity.py.cli.common.database import MANIFEST, open_database, warn_if_unreplicated
 from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import (
     WRAPPERS,
@@ -170,6 +170,7 @@ class _Importer:
         check_minimum("--skip", options.skip, 0)
         self._options = options
         self._collection: str | None = None  # the first collection that a record names
+        self._seen: set[str] = set()  # the target collections of earlier batches
         # Ids must have one type: a number among strings may have lost its leading zeros.
         self._id_kind: type | None = None
         self._read = options.skip  # the number of documents processed so far
@@ -195,7 +196,7 @@ class _Importer:
         except InputError:
             raise
         except BaseException:  # a full disk, Ctrl-C
-            print_notice(f"velocity import: stopped {self._resume_hint()}")
+            print_notice(f"velocity import: stopped {self._resume_hint('Resume')}")
             raise
         if self._ids:
             db.flush()
@@ -225,7 +226,9 @@ class _Importer:
             position = Position(number, source.unit, line, nth)
             try:
                 if not self._plain and is_schema_line(value):
-                    create_collection(db, self._target(value["collection"]), value)
+                    name = self._target(value["collection"])
+                    with warn_if_unreplicated(self._options, db, name):
+                        create_collection(db, name, value)
                     continue
                 batch.append(self._document(position, value, source.wrappers))
             except (InputError, VelocityError, RecursionError) as error:
@@ -242,16 +245,17 @@ class _Importer:
     def _reject(self, position: Position, error: Exception) -> None:
         """Stop at an invalid document or skip it, according to --on-error."""
         if self._options.on_error == "stop":
-            raise InputError(f"{position}: {error} {self._resume_hint()}") from None
+            hint = self._resume_hint(f"Fix the {self._summary.unit} and resume")
+            raise InputError(f"{position}: {error} {hint}") from None
         self._summary.errors += 1
         if isinstance(error, CorruptInputError):
             self._summary.corrupt_at = str(position)
         if self._summary.errors <= ERRORS_SHOWN:
             print_notice(f"velocity import: {position}: {error}")
 
-    def _resume_hint(self) -> str:
+    def _resume_hint(self, action: str) -> str:
         done = f"({self._summary.documents} documents imported)"
-        return f"{done}. Resume with --skip {self._read}" if self._read else done
+        return f"{done}. {action} with --skip {self._read}" if self._read else done
 
     def _document(self, position: Position, value: Any, wrappers: Wrappers) -> InputDocument:
         if isinstance(value, InputError):
@@ -339,6 +343,10 @@ class _Importer:
 
     def _apply(self, db: VelocityDB, batch: list[InputDocument]) -> None:
         names = {each.collection for each in batch}
+        for name in names - self._seen:
+            with warn_if_unreplicated(self._options, db, name):
+                db.create_collection(name, if_not_exists=True)
+        self._seen |= names
         handles = {name: db.create_collection(name, if_not_exists=True) for name in names}
         ids = defaultdict(list)
         for each in batch:

@@ -19,6 +19,7 @@ from velocity.py.cluster.raft.versions import CODECS, supported_versions
 from velocity.py.config.tls import TLSConfig
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, Channel, FrameError, framed
+from velocity.py.wire.tls_errors import without_internals
 from velocity.py.wire.values import decoded, encoded
 
 logger = logging.getLogger("velocity")
@@ -205,7 +206,7 @@ class _PeerConnection:
         return True
 
     def _disconnect(self, error: Exception) -> None:
-        self.error = getattr(error, "strerror", None) or str(error)
+        self.error = without_internals(getattr(error, "strerror", None) or str(error))
         if self._channel is not None:
             self._channel.close()
         self._channel, self._unsent = None, b""
