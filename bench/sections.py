@@ -28,7 +28,7 @@ from bench.workloads.storage import backups, commits, footprint, opening, restar
 
 
 def peers(options: argparse.Namespace) -> Section:
-    count, rounds, block_s = options.documents, max(2, options.rounds // 3), options.block_ms / 1e3
+    count, rounds, block_s = options.documents, options.rounds, options.block_ms / 1e3
     outcomes = compare(variants_of(options.stores), count, rounds, block_s, options.dir, progress)
     return Section(
         {key: asdict(outcome) for key, outcome in outcomes.items()},
