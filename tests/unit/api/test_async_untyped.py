@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 
 import velocity
+from support.waiting import run_async
 
 
 @dataclass
@@ -23,4 +23,4 @@ def test_untyped_returns_the_id_of_a_claimed_document():
             claimed = await jobs.untyped.find_one_and_update({}, {"state": "running"})
             return claimed.id, await jobs.get("a")
 
-    assert asyncio.run(claim()) == ("a", Job("running"))
+    assert run_async(claim()) == ("a", Job("running"))

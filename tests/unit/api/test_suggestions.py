@@ -25,7 +25,7 @@ def message_of(kind, call, *args, **kwargs):
 @pytest.mark.parametrize("method", ["collection", "__getitem__", "count", "drop_collection"])
 def test_misspelt_collection(db, method):
     message = message_of(NotFoundError, getattr(db, method), "usres")
-    assert "'usres'" in message and message.endswith(". Did you mean 'users'?")
+    assert message.startswith("collection 'usres' does not exist. Did you mean 'users'?")
 
 
 def test_unrelated_collection_name_gets_no_suggestion(db):
