@@ -14,7 +14,7 @@ def test_index_name():
         users.create_index("email")
         with pytest.raises(NotFoundError, match=r"no index 'email'\. Did you mean 'email_1'\?$"):
             users.drop_index("email")
-        with pytest.raises(NotFoundError, match="no index 'city'$"):
+        with pytest.raises(NotFoundError, match=r"no index 'city'\. Existing indexes: email_1$"):
             users.drop_index("city")
 
 
