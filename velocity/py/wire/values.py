@@ -243,7 +243,7 @@ def _make_object(items: list[Any]) -> dict[Any, Any]:
     """Build a dict. Distinct keys of a str subclass may have become equal strings."""
     made = dict(items)
     if len(made) < len(items):
-        raise SchemaError("duplicate field name in a dict")
+        raise SchemaError("a dict has a duplicate field name")
     return made
 
 
