@@ -52,8 +52,10 @@ def make_run(root, mode, sync, seed, fault, where, chance):
         if run is not None:
             run.end()
     check_points(run, f"{where}: {fault}")
+    # Without a directory sync, a power loss can bring back a deleted RUNS file without its runs.
+    may_rebuild = fault.point == "sync_directory"
     for _ in range(CRASHES if run.fired else 0):
-        crash_and_check(run, root, chance, f"{where}: {fault}")
+        crash_and_check(run, root, chance, f"{where}: {fault}", may_rebuild)
     return run.fired
 
 

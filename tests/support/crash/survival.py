@@ -18,6 +18,7 @@ from support.store import contents
 
 NESTED = 0.15  # fraction of crash states whose recovery is interrupted by another power loss
 KILLED = 0.1  # fraction of crash states left by a kill, which loses no written data
+REBUILT = "ok: indexes were rebuilt: cannot open the file: No such file or directory"
 AFTER = "written after the crash"
 
 
@@ -30,8 +31,10 @@ def check_points(run: Run, where: str) -> None:
             raise AssertionError(f"{where}, point {number} ({point.label}): {error}") from error
 
 
-def crash_and_check(run: Run, root: Path, chance: random.Random, where: str) -> None:
-    """Generate one crash state of a run and check it."""
+def crash_and_check(
+    run: Run, root: Path, chance: random.Random, where: str, may_rebuild: bool = False
+) -> None:
+    """Generate one crash state of a run and check it. With `may_rebuild`, runs may be missing."""
     numbers = range(len(run.points))
     if chance.random() < 0.3:  # prefer points at which the order of directory changes matters
         numbers = [n for n in numbers if len(run.points[n].image.pending) > 1] or numbers
@@ -43,9 +46,8 @@ def crash_and_check(run: Run, root: Path, chance: random.Random, where: str) -> 
         (files, how), allowed = power_loss(point.image, chance), point.states
     label = f"{where}, point {number} ({point.label}), {how}"
     try:
-        check(
-            files, allowed, point.indexes, root, chance, depth=1 if chance.random() < NESTED else 0
-        )
+        depth = 1 if chance.random() < NESTED else 0
+        check(files, allowed, point.indexes, root, chance, depth, may_rebuild)
     except (AssertionError, velocity.VelocityError) as error:
         raise AssertionError(f"{label}: {type(error).__name__}: {error}") from error
 
@@ -57,6 +59,7 @@ def check(
     root: Path,
     chance: random.Random,
     depth: int,
+    may_rebuild: bool,
 ) -> None:
     """Assert that the directory opens in a durable mode with an allowed state, and stays usable."""
     directory = root / "crashed"
@@ -66,14 +69,15 @@ def check(
         report = velocity.verify(directory)
         assert report.ok, report.errors
     if depth:
-        _check_interrupted(directory, files, allowed, indexes, root, chance, depth)
+        _check_interrupted(directory, files, allowed, indexes, root, chance, depth, may_rebuild)
         return
     with _open(directory, chance) as db:
         state = allowed[find(_contents(db), allowed)]
         check_indexes(db, indexes)
         check_refused(db)
         checks = db.health().checks
-        assert all(text == "ok" or "torn tail" in text for text in checks.values()), checks
+        remarks = [text for text in checks.values() if text != "ok" and "torn tail" not in text]
+        assert remarks == [] or (may_rebuild and remarks == [REBUILT]), checks
         name = min(state, default=MADE)
         state = _after(state, name)
         _write(db, state, name)
@@ -87,7 +91,9 @@ def check(
         assert db.health().ok, db.health().checks
 
 
-def _check_interrupted(directory, files, allowed, indexes, root, chance, depth) -> None:
+def _check_interrupted(
+    directory, files, allowed, indexes, root, chance, depth, may_rebuild
+) -> None:
     """Lose power during open, a write or close. A state that was once visible must survive."""
     disk = Disk(directory, synced(files))
     states, least, points = list(allowed), 0, []
@@ -115,7 +121,7 @@ def _check_interrupted(directory, files, allowed, indexes, root, chance, depth) 
     image, least, most = chance.choice(points)
     left, how = power_loss(image, chance)
     try:
-        check(left, states[least:most], indexes, root, chance, depth - 1)
+        check(left, states[least:most], indexes, root, chance, depth - 1, may_rebuild)
     except (AssertionError, velocity.VelocityError) as error:
         raise AssertionError(
             f"interrupted again, {how}: {type(error).__name__}: {error}"
