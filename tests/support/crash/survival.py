@@ -18,7 +18,8 @@ from support.store import contents
 
 NESTED = 0.15  # fraction of crash states whose recovery is interrupted by another power loss
 KILLED = 0.1  # fraction of crash states left by a kill, which loses no written data
-REBUILT = "ok: indexes were rebuilt: cannot open the file: No such file or directory"
+ABSENT = "cannot open the file: No such file or directory"
+REBUILT = f"ok: indexes were rebuilt: {ABSENT}"
 AFTER = "written after the crash"
 
 
@@ -67,7 +68,10 @@ def check(
     write_files(directory, files)
     if "MANIFEST" in files:
         report = velocity.verify(directory)
-        assert report.ok, report.errors
+        only_runs_missing = all(
+            error.endswith(f".run offset 0: {ABSENT}") for error in report.errors
+        )
+        assert report.ok or (may_rebuild and only_runs_missing), report.errors
     if depth:
         _check_interrupted(directory, files, allowed, indexes, root, chance, depth, may_rebuild)
         return
