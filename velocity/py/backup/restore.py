@@ -12,6 +12,7 @@ import json
 import os
 import shutil
 import stat
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
@@ -30,6 +31,7 @@ from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_fi
 WORK = "restore.tmp"  # the subdirectory in which the database is built
 STATE = "restore.state"  # exists until the end: the backup's id and the files to move
 CACHE = 128 << 20  # bytes
+RECOUNT_TIMEOUT = 5.0  # seconds
 
 Path = str | os.PathLike[str]
 Chain = list[tuple[str, BackupReader]]  # with their paths, for error messages
@@ -160,17 +162,33 @@ def _build(chain: Chain, path: str, progress: Progress | None) -> int:
             engine.create_collection(name, level, metadata)
             collections[number] = CollectionBase(engine, name)
         _load([reader for _, reader in chain], engine, collections, progress)
-        counters = engine.stats()
-        found, expected = counters["documents"] + counters["expired"], last.summary["documents"]
+        expected = last.summary["documents"]
+        documents, expired = _counts(engine, expected)
     finally:
         engine.close()
     report = verify(path)
+    found = documents + expired
     if report.errors or found < expected:
         raise CorruptionError(
             f"{chain[-1][0]}: the restored database failed verification: "
             + (report.errors or [f"expected {expected} documents, found {found}"])[0]
         )
-    return int(counters["documents"])
+    return documents
+
+
+def _counts(engine: Engine, expected: int) -> tuple[int, int]:
+    """Return the numbers of stored and of expired documents.
+
+    The engine counts a document as expired only after removing it, so the sum can briefly be too
+    low. It is read again until it reaches `expected`, for at most RECOUNT_TIMEOUT.
+    """
+    deadline = time.monotonic() + RECOUNT_TIMEOUT
+    while True:
+        counters = engine.stats()
+        documents, expired = counters["documents"], counters["expired"]
+        if documents + expired >= expected or time.monotonic() >= deadline:
+            return documents, expired
+        time.sleep(0.001)
 
 
 def _load(
