@@ -115,7 +115,7 @@ class ProposalQueue:
         self._number += 1
         floor = min(self._in_flight, default=self._number)
         payloads = [call.payload for call in calls]
-        batch = CallBatch(self._session, self._number, floor, time.time_ns(), payloads)
+        batch = CallBatch(self._session, self._number, floor, time.time_ns(), payloads, version)
         self._in_flight[self._number] = _Proposal(CODECS[version].pack_batch(batch), calls)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:

@@ -31,11 +31,11 @@ from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.operations import Operations
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
-from velocity.py.server.dispatch import execute, parse
-from velocity.py.server.session import Session
+from velocity.py.server.dispatch import parse
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
@@ -108,7 +108,6 @@ class Replica:
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
         self._directory, self._settings, self._on_applied = directory, settings, applied
-        self._session = Session()
         self.catalog_changed = False  # collections, schemas or indexes have changed
         self._open()
         if APPLIED not in self._meta:
@@ -125,6 +124,7 @@ class Replica:
             )
             self.db, self.engine = VelocityDB(backend=backend), backend.engine
             self._meta = direct(self.db.create_collection(REPLICA_META, if_not_exists=True))
+        self._operations = Operations(self.db, self._meta)
         self._marker = Marker(self._meta, APPLIED)
         methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
         self._fast_apply = BatchApplier(
@@ -132,7 +132,6 @@ class Replica:
         )
 
     def close(self) -> None:
-        self._session.close()
         self.db.close()
 
     def _load(self) -> None:
@@ -217,11 +216,11 @@ class Replica:
             self._marker.set(self._state(len(replies) + 1))
             try:
                 with fixed_time(self._clock):
-                    replies.append(self._execute_call(call))
+                    replies.append(self._execute_call(call, batch.version))
             finally:
                 self._marker.set(None)
 
-    def _execute_call(self, call: dict[str, Any]) -> Reply:
+    def _execute_call(self, call: dict[str, Any], version: int) -> Reply:
         if call["method"] == MERGE:
             return None
         try:
@@ -233,7 +232,7 @@ class Replica:
             ) from None
         self.catalog_changed = self.catalog_changed or parsed.method.changes_catalog
         try:
-            return execute(self.db, parsed, self._session)
+            return self._operations.run(parsed, version)
         except Exception as error:
             return _failed(error)
 
@@ -283,7 +282,6 @@ class Replica:
         retry_interrupted(os.rename, staging, self._directory)
         sync_directory(os.path.dirname(self._directory))
         retry_interrupted(shutil.rmtree, old)
-        self._session = Session()
         self._open()
         self._load()
 
