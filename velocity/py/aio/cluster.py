@@ -27,6 +27,12 @@ class AsyncCluster(AsyncWrapper[Cluster]):
     """Remove a node permanently. See `Cluster.remove_node`."""
     leave = waits(Cluster.leave)
     """Remove the queried node from the cluster. See `Cluster.leave`."""
+    transfer_leadership = waits(Cluster.transfer_leadership)
+    """Make another voter the leader. See `Cluster.transfer_leadership`."""
+    check = waits(Cluster.check)
+    """Compare the replicas of all members. See `Cluster.check`."""
+    resync = waits(Cluster.resync)
+    """Rebuild a node from a snapshot of the leader. See `Cluster.resync`."""
 
     async def on_change(self, callback: Callable[[Member], object]) -> None:
         """Register a callback for membership changes.

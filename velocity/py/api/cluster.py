@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.config.cluster import Member
+from velocity.py.records.replica_check import ReplicaCheck
 from velocity.py.records.results import known_fields
 
 logger = logging.getLogger("velocity")
@@ -70,6 +71,48 @@ class Cluster:
     def leave(self) -> None:
         """Remove the queried node from the cluster."""
         self._ask("leave")
+
+    def transfer_leadership(self, node_id: str | None = None) -> str:
+        """Make another voter the leader, and return its id.
+
+        Args:
+            node_id: The id of the new leader. By default, the voter that is most up to date.
+
+        Raises:
+            NotFoundError: The node is not a member of the cluster.
+            ConfigError: The node is not a voter, or there is no other voter.
+            UnavailableError: The node did not become the leader in time.
+        """
+        leader: str = self._ask("transfer", node_id)
+        return leader
+
+    def check(self) -> list[ReplicaCheck]:
+        """Compare the quorum and strong collections of all members at one position of the log.
+
+        Returns:
+            One result for each member, ordered by node id.
+
+        Raises:
+            UnavailableError: The cluster has no leader, or its leader runs release 0.1.0.
+        """
+        return [ReplicaCheck(**known_fields(ReplicaCheck, each)) for each in self._ask("check")]
+
+    def resync(self, node_id: str) -> None:
+        """Rebuild a node's replicated collections from a snapshot of the leader.
+
+        Returns when the node serves them again. If it is the leader, it first transfers leadership.
+
+        Args:
+            node_id: The id of the node.
+
+        Raises:
+            NotFoundError: The node is not a member of the cluster.
+            ConfigError: The node is the only voter, or runs release 0.1.0.
+            UnavailableError: The node is unreachable, or there is no healthy leader.
+        """
+        ticket = self._ask("resync", node_id)
+        while not self._ask("resynced", node_id, ticket):  # each call waits for a short time
+            pass
 
     def on_change(self, callback: Callable[[Member], object]) -> None:
         """Register a callback for membership changes.

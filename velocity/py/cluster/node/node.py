@@ -7,6 +7,7 @@ import os
 import random
 import shutil
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any
@@ -73,6 +74,7 @@ class Node:
         self._known_members: tuple[Members, Members] | None = None  # latest and committed
         # The entries and bytes that remained after the last log compaction.
         self._retained = RETAINED_ENTRIES, RETAINED_BYTES
+        self.divergence: str | None = None  # why the replica cannot be trusted
         self.left = False  # this node has been removed from the cluster
         self._directories = [
             os.path.join(data_dir, directory) for directory in ("journal", "replicated", "eventual")
@@ -183,6 +185,15 @@ class Node:
     def members(self) -> Members:
         """The latest configuration, which may not be committed yet."""
         return self._consensus.log.latest_members()[1]
+
+    def now(self) -> int:
+        """Return the cluster's time in ns since 1970."""
+        return time.time_ns()
+
+    def check_serving(self) -> None:
+        """Raise UnavailableError if this node must not serve replicated data."""
+        if self.left or self.divergence:
+            raise self.unavailable("not-applied")
 
     def lags(self) -> dict[str, float]:
         """Return the lag in seconds of every other member on the leader, else of this node."""
