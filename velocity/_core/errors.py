@@ -110,6 +110,13 @@ class ReadOnlyError(VelocityError):
     """A write was attempted on a database opened with `read_only=True`."""
 
 
+class PermissionDeniedError(VelocityError):
+    """The server does not know the client, or the client's role does not allow the operation.
+
+    Nothing was changed.
+    """
+
+
 class DatabaseLockedError(VelocityError):
     """Another process owns the data directory.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import socket
 import threading
 from collections import deque
@@ -21,6 +22,7 @@ class ClientConnection(Channel):
     """
 
     handshake_done = False
+    timeout = math.inf  # seconds that a call may wait, so that the client gets its reply in time
     multiplexed = False  # the client multiplexes: it sends requests without waiting for replies
 
     def __init__(self, connected: socket.socket, is_stopping: Callable[[], bool]) -> None:

@@ -20,6 +20,7 @@ from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.connection import ClientConnection
+from velocity.py.server.deadline import serve_client
 from velocity.py.server.dispatch import Execute, answer, answer_documents, execute
 from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
@@ -83,12 +84,13 @@ class ThreadServer:
         peers: Callable[[Channel, bytes], None] | None = None,
         batcher: RequestBatcher | None = None,
         execute: Execute = execute,
+        cluster_id: Callable[[], int] = int,
     ) -> None:
         """`listener` must be listening, and is closed with the server. `peers` takes over
         connections from other cluster nodes, with their first message. `execute` runs a client's
-        call.
+        call. `cluster_id` returns the id of the node's cluster, or 0.
         """
-        self._db, self._execute = db, execute
+        self._db, self._execute, self._cluster_id = db, execute, cluster_id
         self._handler = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
         self._listener = listener
@@ -208,9 +210,11 @@ class ThreadServer:
                 return
             if kind != HELLO:
                 raise FrameError(f"protocol error: the first frame must be HELLO, got kind {kind}")
-            check_hello(payload)
+            channel.timeout = serve_client((check_hello(payload) or {}).get("timeout"))
             gathers = self._batcher is not None and channel.plain
-            about = welcome(self._db, gathers=gathers, gathers_reads=gathers)
+            about = welcome(
+                self._db, gathers=gathers, gathers_reads=gathers, cluster=self._cluster_id()
+            )
             channel.send(request, WELCOME, about)
             channel.handshake_done = True
             self._clients.add(channel)
