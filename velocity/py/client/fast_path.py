@@ -190,7 +190,7 @@ def _send(connection: Connection, call: FastPathCall) -> Any:
     """Send a call and return the result of FastPathCall.answer, or ENDED if the connection was lost
     and the call had no effect.
     """
-    sent = connection.plain and len(call.payload) <= FRAGMENT_SIZE
+    sent = not connection.encrypted and len(call.payload) <= FRAGMENT_SIZE
     if sent:
         try:
             mailbox = connection.find_mailbox()

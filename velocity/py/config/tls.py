@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -20,6 +19,9 @@ class TLSConfig:
 
     Each side presents `cert` and verifies the peer's certificate against `ca`. Each setting is also
     a read-only attribute.
+
+    When the files change, new connections use the new certificates. If the new files are invalid,
+    the previous certificates stay in use.
 
     Args:
         ca: Path of the trusted CA certificates.
@@ -60,21 +62,20 @@ class TLSConfig:
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
-        import ssl
+        from velocity.py.config.tls_context import Files, new_context  # imports ssl
 
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-        context.minimum_version = ssl.TLSVersion.TLSv1_3
-        context.check_hostname = self.check_hostname and not server
-        context.verify_mode = ssl.CERT_REQUIRED
-        if server:
-            # A stopping server shuts down reading, and must still be able to send its notice.
-            # Frames carry their length, so a truncation is detected without close_notify.
-            context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
-        for name in ("ca", "cert", "key"):
-            _use(name, getattr(self, name), _read, getattr(self, name))
-        _use("ca", self.ca, context.load_verify_locations, self.ca)
-        _use("key", self.key, context.load_cert_chain, self.cert, self.key, _no_password)
-        return context
+        files = Files(*map(os.fspath, (self.ca, self.cert, self.key)))
+        return new_context(files, server, self.check_hostname)
+
+
+def reload_certificates() -> None:
+    """Load all changed certificate files now, instead of before the next handshake.
+
+    Invalid files are logged, and the previous certificates stay in use.
+    """
+    from velocity.py.config.tls_context import refreshed_contexts  # imports ssl
+
+    refreshed_contexts()
 
 
 def tls_setting(tls: Any) -> TLSConfig | None:
@@ -82,36 +83,3 @@ def tls_setting(tls: Any) -> TLSConfig | None:
     if tls is not None and not isinstance(tls, TLSConfig):
         raise ConfigError(f"tls must be a TLSConfig or None, got {type(tls).__name__}")
     return tls
-
-
-def _use(name: str, path: Any, load: Callable[..., object], *args: Any) -> None:
-    try:
-        load(*args)
-    except _Encrypted:
-        raise ConfigError(
-            f"tls.{name}: {path} is encrypted, which is not supported. Store the key without a "
-            "password, in a file that only its owner can read"
-        ) from None
-    except OSError as error:  # also ssl.SSLError
-        if getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
-            problem = f"{path} is not the private key of tls.cert"
-        elif error.filename:
-            problem = f"cannot read {path}: {error.strerror}"
-        elif name == "key":  # OpenSSL loads the key and the certificate in one call
-            problem = f"{path} is not a PEM private key, or tls.cert is not a PEM certificate"
-        else:
-            problem = f"{path} contains no valid PEM certificate"
-        raise ConfigError(f"tls.{name}: {problem}") from None
-
-
-def _read(path: Any) -> None:
-    with open(path, "rb"):
-        pass
-
-
-class _Encrypted(Exception):
-    """The key is encrypted, so OpenSSL would prompt for a password on the terminal."""
-
-
-def _no_password() -> str:
-    raise _Encrypted

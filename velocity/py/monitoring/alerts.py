@@ -16,7 +16,7 @@ from datetime import datetime, timedelta, timezone
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.config.sizes import shown
-from velocity.py.monitoring.certificate import certificate_end
+from velocity.py.monitoring.certificate import certificate_status
 from velocity.py.records.results import Level, level_of
 
 logger = logging.getLogger("velocity")
@@ -125,17 +125,14 @@ def members_alert(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | N
 
 
 def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
-    """Return an alert if a certificate has expired or expires soon."""
-    ends = {path: end for path in paths if (end := certificate_end(path)) is not None}
-    if not ends:
-        return None
-    path = min(ends, key=ends.__getitem__)
-    left = ends[path] - now
-    if left >= CERTIFICATE:
-        return None
+    """Return an alert if a certificate in use has expired, expires soon or failed to reload."""
+    ends, error = certificate_status(paths)
+    path = min(ends, key=ends.__getitem__, default=None)
+    if path is None or ends[path] - now >= CERTIFICATE:
+        return error and f"warning: {error}"
     day = f"{ends[path]:%Y-%m-%d %H:%M} UTC"
-    remedy = "Replace the certificate and restart the server"
-    if left < timedelta(0):
+    remedy = f"The server {error}" if error else "Replace the certificate"
+    if ends[path] < now:
         return f"{path} expired on {day}, so TLS connections fail. {remedy}"
     return f"warning: {path} expires on {day}, after which TLS connections will fail. {remedy}"
 

@@ -1,46 +1,76 @@
-"""Reads the expiry time from a certificate file. Python's ssl reports it only for peers."""
+"""The expiry time and the reload errors of the certificates that a process uses."""
 
 from __future__ import annotations
 
-import base64
-import binascii
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable
 from datetime import datetime, timezone
+from functools import lru_cache
+from typing import NamedTuple
 
-_PEM = re.compile(rb"-----BEGIN CERTIFICATE-----(.+?)-----END CERTIFICATE-----", re.DOTALL)
-_VERSION, _UTC_TIME = 0xA0, 0x17  # ASN.1 tags
+_PEM = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
+
+
+class CertificateStatus(NamedTuple):
+    """`ends` has the expiry times by path. `error` is why changed files are not in use."""
+
+    ends: dict[str, datetime]
+    error: str | None
+
+
+def certificate_status(paths: Iterable[str | os.PathLike[str]]) -> CertificateStatus:
+    """Describe the certificates that were loaded from these files, whatever the files hold now.
+
+    A file that no TLSConfig has loaded is read instead.
+    """
+    from velocity.py.config.tls_context import refreshed_contexts  # imports ssl
+
+    contexts, ends, error = refreshed_contexts(), {}, None
+    for path in map(os.path.abspath, paths):
+        users = [each for each in contexts if path in each.loaded]
+        found = [_earliest_end(each.loaded[path]) for each in users] or [certificate_end(path)]
+        if end := min(filter(None, found), default=None):
+            ends[path] = end
+        error = next((each.error for each in users if each.error), error)
+    return CertificateStatus(ends, error)
 
 
 def certificate_end(path: str | os.PathLike[str]) -> datetime | None:
     """Return the earliest expiry time in a PEM file, or None if it has no readable certificate."""
     try:
         with open(path, "rb") as file:
-            found = [_not_after(base64.b64decode(each)) for each in _PEM.findall(file.read())]
-    except (OSError, ValueError, IndexError, StopIteration, binascii.Error):
+            return _earliest_end(file.read())
+    except OSError:
         return None
-    return min(found, default=None)
 
 
-def _elements(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield the tag and value of each element of an ASN.1 sequence."""
-    at = 0
-    while at < len(data):
-        tag, size, at = data[at], data[at + 1], at + 2
-        if size >= 0x80:  # long form: the number of length bytes
-            count = size & 0x7F
-            size, at = int.from_bytes(data[at : at + count], "big"), at + count
-        yield tag, data[at : at + size]
-        at += size
+def _earliest_end(contents: bytes) -> datetime | None:
+    try:
+        return min(map(_end, _PEM.findall(contents)), default=None)
+    except (OSError, ValueError):
+        return None
 
 
-def _not_after(certificate: bytes) -> datetime:
-    """Return notAfter. RFC 5280 has: optional version, serial, algorithm, issuer, validity."""
-    signed = next(_elements(next(_elements(certificate))[1]))[1]
-    fields = [value for tag, value in _elements(signed) if tag != _VERSION]
-    tag, end = list(_elements(fields[3]))[1]
-    text = end.decode("ascii")
-    if tag == _UTC_TIME:
-        text = ("19" if text >= "5" else "20") + text
-    return datetime.strptime(text, "%Y%m%d%H%M%SZ").replace(tzinfo=timezone.utc)
+@lru_cache(maxsize=256)
+def _end(pem: bytes) -> datetime:
+    try:
+        from cryptography import x509
+
+        return x509.load_pem_x509_certificate(pem).not_valid_after_utc
+    except (ImportError, AttributeError):  # not installed, or older than the extra requires
+        return _end_without_cryptography(pem)
+
+
+def _end_without_cryptography(pem: bytes) -> datetime:
+    """Use the decoder of `ssl`. It is private, and the public API decodes only CAs and peers."""
+    import ssl
+    import tempfile
+
+    decode = getattr(getattr(ssl, "_ssl", None), "_test_decode_cert", None)
+    if decode is None:
+        raise ValueError("this Python cannot decode certificates")
+    with tempfile.NamedTemporaryFile(suffix=".pem", buffering=0) as file:
+        file.write(pem)
+        seconds = ssl.cert_time_to_seconds(decode(file.name)["notAfter"])
+    return datetime.fromtimestamp(seconds, timezone.utc)

@@ -90,7 +90,7 @@ class ClientConnection(Channel):
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)  # unblocks a sending thread
+            self.socket.shutdown(socket.SHUT_RDWR)  # unblocks a sending thread
         with self._send_lock:
             super().close()
 

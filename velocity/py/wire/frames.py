@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from velocity._core.errors import UnavailableError
@@ -64,12 +64,26 @@ class Channel:
 
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
-        self.plain = type(connected) is socket.socket  # no TLS
+        self.plain = True
+        self.encrypted = hasattr(connected, "getpeercert")
+        self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
         self._buffer = bytearray()  # received but not yet parsed
         self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
         self.close()
+
+    def peer_names(self) -> list[str]:
+        """Return the names that the peer's certificate authenticates, or none without TLS.
+
+        They are its common name or, if it has none, its DNS subject alternative names.
+        """
+        certificate = getattr(self.socket, "getpeercert", dict)() or {}
+        subject = [pair for part in certificate.get("subject", ()) for pair in part]
+        common = [value for key, value in subject if key == "commonName"]
+        return common or [
+            value for key, value in certificate.get("subjectAltName", ()) if key == "DNS"
+        ]
 
     def send(self, request: int, kind: int, payload: bytes) -> None:
         if len(payload) <= FRAGMENT_SIZE:
@@ -82,7 +96,9 @@ class Channel:
         self.socket.sendall(frames)
 
     def write_now(self, frames: bytes) -> bytes:
-        """Send without blocking, and return the unsent remainder. Not for TLS."""
+        """Send without blocking, and return the unsent remainder, which must be sent next."""
+        if self._send_now is not None:
+            return frames[self._send_now(frames) :]
         try:
             # A socket with a timeout is in non-blocking mode.
             return frames[os.write(self.socket.fileno(), frames) :]

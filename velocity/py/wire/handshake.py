@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import struct
 from typing import Any
 
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.wire.errors import error_data, error_of
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
 from velocity.py.wire.values import decoded, encoded
@@ -21,13 +22,22 @@ STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # pay
 SHUTTING_DOWN = "the server is shutting down"
 
 
-def hello(name: bytes) -> bytes:
-    """Return the payload of HELLO. `name` is 16 random bytes."""
-    return _HELLO.pack(MAGIC, PROTOCOL, PROTOCOL, name) + encoded({})
+def hello(name: bytes, timeout: float = 0.0, token: str | None = None) -> bytes:
+    """Return the payload of HELLO. `name` is 16 random bytes.
+
+    A timeout of 0 is not sent, because a node could complete no call within it.
+    """
+    options: dict[str, Any] = {"timeout": float(timeout)} if 0 < timeout < math.inf else {}
+    if token is not None:
+        options["token"] = token
+    return _HELLO.pack(MAGIC, PROTOCOL, PROTOCOL, name) + encoded(options)
 
 
-def check_hello(payload: bytes) -> None:
-    """Raise FrameError if the client is invalid or incompatible."""
+def check_hello(payload: bytes) -> dict[str, Any]:
+    """Return the client's options, which may include `token` and `timeout` (in seconds).
+
+    Raises FrameError if the client is invalid or incompatible.
+    """
     if len(payload) < _HELLO.size or not payload.startswith(MAGIC):
         raise FrameError("invalid handshake: the peer is not a VelocityDB client")
     _, lowest, highest, _ = _HELLO.unpack_from(payload)
@@ -36,6 +46,16 @@ def check_hello(payload: bytes) -> None:
             f"the client supports wire protocol versions {lowest} to {highest}, but the server "
             f"requires version {PROTOCOL}. Upgrade whichever has the older release"
         )
+    try:
+        options = decoded(payload[_HELLO.size :])
+    except (ValueError, VelocityError):
+        raise FrameError("invalid handshake: the client's options are malformed") from None
+    timeout = options.get("timeout", math.inf)
+    if type(timeout) not in (int, float) or not timeout > 0:
+        raise FrameError("invalid handshake: timeout must be a positive number of seconds")
+    if type(options.get("token", "")) is not str:
+        raise FrameError("invalid handshake: token must be a string")
+    return options
 
 
 def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:

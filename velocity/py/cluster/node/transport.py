@@ -155,7 +155,7 @@ class _PeerConnection:
 
     def _send_now(self, message: Message) -> bool:
         """Send without blocking. Returns False if that is not possible."""
-        if self._channel is None or not self._channel.plain or self._unsent or self._stopped:
+        if self._channel is None or self._unsent or self._stopped:
             return False
         payload = CODECS[self._version].pack(message)
         if len(payload) > FRAGMENT_SIZE:
@@ -243,11 +243,10 @@ def serve_peer(
 
 def _check_certificate(channel: Channel, peer: str) -> None:
     """Raise PeerRejectedError if the peer's certificate is for another name."""
-    certificate: dict[str, Any] = getattr(channel.socket, "getpeercert", dict)()
-    subject = [pair for part in certificate.get("subject", ()) for pair in part]
-    names = [value for key, value in subject if key == "commonName"]
-    if names and peer not in names:
+    names = channel.peer_names()
+    if channel.encrypted and peer not in names:
         raise PeerRejectedError(
             f"the common name in the certificate of node {peer!r} must be its node id, got "
-            f"{names[0]!r}"
+            f"{', '.join(map(repr, names)) or 'no name'}. A certificate without a common name must "
+            "have the node id as a DNS subject alternative name"
         )

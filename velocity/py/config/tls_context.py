@@ -1,0 +1,170 @@
+"""SSL contexts that follow their certificate files.
+
+The files are compared with the loaded ones before each handshake, so no thread watches them.
+Established connections are not affected by a reload.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+import ssl
+import weakref
+from collections.abc import Callable
+from typing import Any, NamedTuple, TypeVar, cast
+
+from velocity._core.errors import ConfigError
+from velocity.py.runtime.threads import native_lock
+from velocity.py.wire.tls_socket import TLSSocket
+
+logger = logging.getLogger("velocity")
+
+T = TypeVar("T")
+
+
+class Files(NamedTuple):
+    """The paths of a TLSConfig."""
+
+    ca: str
+    cert: str
+    key: str
+
+
+class TLSContext(ssl.SSLContext):
+    """An SSL context whose `wrap_socket` uses the newest valid version of the files.
+
+    Attributes:
+        loaded: The contents of the files in use, by absolute path.
+        error: Why the current files are not in use, or None.
+    """
+
+    def load(self, files: Files, check_hostname: bool) -> None:
+        """Load the files for the first time. Raises ConfigError."""
+        self._files = Files(*map(os.path.abspath, files))  # the working directory may change
+        self._check_hostname = check_hostname
+        self._reloaded: ssl.SSLContext | None = None
+        self._seen: list[bytes] | str = _read(files)  # the contents, or why they are unreadable
+        self.loaded = dict(zip(self._files, self._seen))
+        self.error: str | None = None
+        _configure(self, files, check_hostname)
+        with _lock:
+            _contexts.add(self)
+
+    def wrap_socket(  # type: ignore[override]
+        self, sock: socket.socket, server_side: bool = False, *, server_hostname: str | None = None
+    ) -> socket.socket:
+        """Perform the handshake, and return a TLSSocket that owns `sock`."""
+        self.refresh()
+        context = self._reloaded or self
+        return cast(socket.socket, TLSSocket(context, sock, server_side, server_hostname))
+
+    def refresh(self) -> None:
+        """Load the files if they have changed. If they are invalid, keep the previous ones."""
+        with _lock:
+            found = _contents(self._files)
+            if found == self._seen or not self._reload(found):
+                return
+            # A node has several contexts for the same files, and only the first one logs.
+            logged = any(each._files == self._files and each._seen == found for each in _contexts)
+            self._seen, error = found, self.error
+        if logged:
+            return
+        if error is None:
+            logger.info("reloaded the TLS certificates %s and %s", self._files.cert, self._files.ca)
+        else:
+            logger.warning("%s", error)
+
+    def _reload(self, found: list[bytes] | str) -> bool:
+        """Use the files or record their error. Return False if they changed during the attempt."""
+        context, problem = ssl.SSLContext(self.protocol), found if isinstance(found, str) else None
+        if problem is None:
+            try:
+                _configure(context, self._files, self._check_hostname)
+            except ConfigError as error:
+                problem = str(error)
+        if _contents(self._files) != found:
+            return False
+        if isinstance(found, list) and problem is None:
+            self._reloaded, self.loaded, self.error = context, dict(zip(self._files, found)), None
+        else:
+            self.error = (
+                f"cannot reload the TLS certificates, so the previous ones stay in use ({problem})"
+                ". Fix the files"
+            )
+        return True
+
+
+_contexts: weakref.WeakSet[TLSContext] = weakref.WeakSet()
+_lock = native_lock()  # guards _contexts and reloads
+
+
+def new_context(files: Files, server: bool, check_hostname: bool) -> TLSContext:
+    """Load the files. Raises ConfigError."""
+    context = TLSContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
+    context.load(files, check_hostname and not server)
+    return context
+
+
+def refreshed_contexts() -> list[TLSContext]:
+    """Refresh all contexts of this process, and return them."""
+    with _lock:
+        contexts = list(_contexts)
+    for context in contexts:
+        context.refresh()
+    return contexts
+
+
+def _configure(context: ssl.SSLContext, files: Files, check_hostname: bool) -> None:
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname = check_hostname
+    context.verify_mode = ssl.CERT_REQUIRED
+    if context.protocol == ssl.PROTOCOL_TLS_SERVER:
+        context.num_tickets = 0  # clients do not resume sessions
+    _use("ca", files.ca, context.load_verify_locations, files.ca)
+    _use("key", files.key, context.load_cert_chain, files.cert, files.key, _no_password)
+
+
+def _contents(files: Files) -> list[bytes] | str:
+    """Return the contents of the files, or why they are unreadable."""
+    try:
+        return _read(files)
+    except ConfigError as error:
+        return str(error)
+
+
+def _read(files: Files) -> list[bytes]:
+    return [_use(name, path, _read_file, path) for name, path in zip(files._fields, files)]
+
+
+def _read_file(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def _use(name: str, path: str, load: Callable[..., T], *args: Any) -> T:
+    try:
+        return load(*args)
+    except _Encrypted:
+        raise ConfigError(
+            f"tls.{name}: {path} is encrypted, which is not supported. Store the key without a "
+            "password, in a file that only its owner can read"
+        ) from None
+    except OSError as error:  # also ssl.SSLError
+        if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+            problem = f"{path} is not the private key of tls.cert"
+        elif error.filename:
+            problem = f"cannot read {path}: {error.strerror}"
+        elif name == "key":  # OpenSSL loads the key and the certificate in one call
+            problem = f"{path} is not a PEM private key, or tls.cert is not a PEM certificate"
+        else:
+            problem = f"{path} contains no valid PEM certificate"
+        raise ConfigError(f"tls.{name}: {problem}") from None
+
+
+class _Encrypted(Exception):
+    """The key is encrypted, so OpenSSL would prompt for a password on the terminal."""
+
+
+def _no_password() -> str:
+    raise _Encrypted
