@@ -817,6 +817,7 @@ class Request:
     payload: bytes
     def begin(self) -> None:
         """Mark the request as being executed by this thread."""
+    def restrict(self, reads: bool, writes: bool) -> None: ...
     def answer(self, kind: int, payload: bytes) -> None: ...
 
 MARK_SIZE: int

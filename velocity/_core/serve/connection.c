@@ -214,7 +214,8 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
         break;
     case FRAME_READ:
     case FRAME_APPLY:
-        handle_inline(s, c, m);
+        if (needs_check(c->checked, m->kind)) enqueue(s, c, &s->calls, m);
+        else handle_inline(s, c, m);
         break;
     default:
         refuse(s, c, REFUSE_WRONG, m->request, "unknown message type");
@@ -327,8 +328,10 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
             frame_put(&c->out, job->request, job->kind, job->reply.data, job->reply.size);
         if (status) refuse(s, c, REFUSE_FULL, job->request, "the reply is too large");
     }
-    if (c->stage == STAGE_HANDSHAKE)
+    if (c->stage == STAGE_HANDSHAKE) {
         c->stage = job->kind == FRAME_WELCOME ? STAGE_OPEN : STAGE_ENDING;
+        c->checked = job->checked;
+    }
     job_free(job);
     make_progress(s, c);
 }

@@ -26,6 +26,7 @@ typedef struct {
     int fd;                /* -1: the slot is free; written under fork_lock */
     uint32_t generation;   /* how many connections have used the slot before */
     uint8_t stage;
+    uint8_t checked;       /* CHECK_* */
     bool timer_armed;      /* the stall timer is running, from `since` */
     uint32_t watched;      /* POLLER_* */
     uint32_t open;         /* its requests in job queues */
@@ -69,6 +70,11 @@ struct vel_server {
 /* The slot's key in the poller. Listening sockets come first. */
 VEL_INLINE uint32_t key_of(const vel_server *s, const vel_connection *c) {
     return s->socket_count + (uint32_t)(c - s->slots);
+}
+
+/* Whether Python must check a fast path request of this kind. checked: CHECK_*. */
+VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
+    return checked & (kind == FRAME_READ ? CHECK_READS : CHECK_WRITES);
 }
 
 /* Begin a connection. c->fd is the socket that was accepted. */

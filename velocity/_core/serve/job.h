@@ -12,6 +12,7 @@ typedef struct vel_job {
     uint32_t slot, generation;  /* identify the connection */
     uint32_t request;
     uint8_t kind;          /* of the request; once answered, of the reply (0: no reply) */
+    uint8_t checked;       /* with FRAME_WELCOME: the connection's CHECK_* (server.h) */
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
     bool synced;           /* the reply is ready and waits for a sync */

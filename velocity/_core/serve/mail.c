@@ -22,6 +22,7 @@ struct vel_mail {
     vel_server *server;
     vel_mailbox *box;
     uint32_t slot, generation;  /* of the connection */
+    uint8_t checked;            /* likewise */
     pthread_t thread;
     uint32_t ending, ended;  /* atomic */
     uint32_t pending;        /* atomic: queued jobs whose replies are outstanding */
@@ -35,7 +36,7 @@ static vel_job *enqueue(vel_mail *m, vel_job_queue *queue, vel_job *job) {
     return job_new(0, 0, NULL, 0);
 }
 
-/* Handle a request, with the reply in job->reply. VEL_E_*: Python must repeat the request. */
+/* Handle a request, with the reply in job->reply. Unless it returns VEL_OK, Python must do so. */
 static vel_status handle(vel_mail *m, vel_job *job) {
     vel_server *s = m->server;
     vel_engine *e = s->handler->engine;
@@ -44,6 +45,7 @@ static vel_status handle(vel_mail *m, vel_job *job) {
     vel_error error;
     error_begin(&error);
     mark_begin(mark, job->request);
+    if (needs_check(m->checked, job->kind)) return VEL_BUSY;
     vel_status status = engine_enter(e);
     if (status) return status;
     mark_enter(mark);
@@ -143,6 +145,7 @@ static vel_mail *mail_begin(vel_server *s, vel_connection *c, int *fd) {
         m->server = s;
         m->slot = (uint32_t)(c - s->slots);
         m->generation = c->generation;
+        m->checked = c->checked;
         if (!thread_start(&m->thread, mail_main, m)) return m;
         mailbox_unmap(m->box);
         close(*fd);

@@ -30,6 +30,10 @@
 /* Payloads of FRAME_ERROR for the errors that the server itself reports. */
 typedef enum { REFUSE_STOPPING, REFUSE_WRONG, REFUSE_FULL, REFUSALS } server_refusal;
 
+/* The fast path requests of a connection that go to the `calls` queue, where Python checks the
+ * client's permissions. The reply to the handshake sets them. */
+enum { CHECK_READS = 1, CHECK_WRITES = 2 };
+
 typedef struct vel_server vel_server;
 
 /* Serve on listening sockets. The server takes ownership of them, also on failure. `refusals` are

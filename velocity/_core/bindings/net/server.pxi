@@ -20,7 +20,7 @@ cdef extern from "serve/handler.h":
 cdef extern from "serve/job.h" nogil:
     ctypedef struct vel_job:
         uint32_t slot, generation, request
-        uint8_t kind
+        uint8_t kind, checked
         vel_buffer payload
 
 cdef extern from "serve/server.h" nogil:
@@ -29,7 +29,7 @@ cdef extern from "serve/server.h" nogil:
     ctypedef enum server_queue:
         SERVER_CALLS, SERVER_CONTROL
     enum:
-        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX
+        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, CHECK_READS, CHECK_WRITES
     ctypedef struct vel_mark:
         uint64_t seq
         uint32_t generation, request, catalog
@@ -150,6 +150,12 @@ cdef class Request:
         """Mark the request as being executed by this thread."""
         self._begun = True
         server_work_on(self._server.s, self.job)
+
+    def restrict(self, bint reads, bint writes):
+        """For a handshake: pass the connection's READ or APPLY frames to Python, to be checked."""
+        if self.job == NULL:
+            raise ValueError("the request has already been answered")
+        self.job.checked = (CHECK_READS if reads else 0) | (CHECK_WRITES if writes else 0)
 
     def answer(self, int kind, const uint8_t[::1] payload not None):
         """Send the reply. May be called only once."""
