@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.cluster.clusters import free_ports
 from velocity.py.cli import main
 from velocity.py.cli.common.groups import GROUPS
 from velocity.py.cli.program import make_parser
@@ -111,6 +112,10 @@ def test_examples_without_a_server_run(example, shop, monkeypatch):
         if file in example and writer != example:
             assert writer in EXAMPLES
             assert main(arguments_of(writer)) == 0
+    if "survivor" in example:
+        pytest.importorskip("pysyncobj")
+        cluster = velocity.ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
+        velocity.open("survivor", cluster=cluster).close()
     assert main(arguments_of(example)) == 0
 
 

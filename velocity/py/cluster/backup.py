@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from glob import escape as glob_escape
 from glob import glob
@@ -18,8 +18,10 @@ from velocity._core.errors import BackupError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import BackupReport, backup, open_backup
+from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.config.settings import Config, path_setting
+from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
 
@@ -27,8 +29,8 @@ TEMPORARY_PREFIX = ".backup-"  # of the working directories of backups in progre
 
 
 @contextmanager
-def merged_engine(engines: Iterable[Engine], directory: str | None) -> Iterator[Engine]:
-    """Yield a temporary engine with the collections of all `engines`.
+def merged_database(engines: Iterable[Engine], directory: str | None) -> Iterator[VelocityDB]:
+    """Yield a temporary database with the collections of all `engines`.
 
     It requires space for two more copies of the data in `directory`.
     """
@@ -37,7 +39,35 @@ def merged_engine(engines: Iterable[Engine], directory: str | None) -> Iterator[
         with VelocityDB(settings) as db:
             for engine in engines:
                 _add(db, engine, os.path.join(work, "part"))
-            yield engine_of(db)
+            yield db
+
+
+@contextmanager
+def merged_engine(engines: Iterable[Engine], directory: str | None) -> Iterator[Engine]:
+    """Yield the engine of a `merged_database`."""
+    with merged_database(engines, directory) as db:
+        yield engine_of(db)
+
+
+@contextmanager
+def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterator[Sequence[Engine]]:
+    """Yield temporary copies of a node's replicated engines, with its complete Raft log applied.
+
+    `parts` are the node's engines by subdirectory. The log must come first, so that a running node
+    cannot compact entries that the copy of its state lacks.
+    """
+    from velocity.py.cluster.replay import open_stopped, replay  # requires the cluster extra
+
+    with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, dir=directory) as work:
+        file = os.path.join(work, "part")
+        for name, engine in parts.items():
+            refresh(engine)
+            backup(engine, file)
+            restore(file, os.path.join(work, name))
+            retry_interrupted(os.unlink, file)
+        with open_stopped(work) as (log, state):
+            replay(log, state)
+            yield state.engines
 
 
 def remove_temporary(directory: str) -> None:

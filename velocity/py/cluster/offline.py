@@ -3,33 +3,49 @@ other nodes would miss any write."""
 
 from __future__ import annotations
 
+import math
 import os
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, ExitStack
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from typing import Any
 
-from velocity._core.engine import Engine, follower_lag
+from velocity._core.engine import CollectionBase, Engine, directory_owner, follower_lag
 from velocity._core.errors import ReadOnlyError
 from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.methods import Access, Call
-from velocity.py.backends.embedded import EmbeddedAdmin, EmbeddedBackend
+from velocity.py.backends.embedded import EmbeddedAdmin, EmbeddedBackend, engine_of
 from velocity.py.backup.create import BackupReport, Summary
-from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
-from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.backup import (
+    backup_node,
+    merged_database,
+    merged_engine,
+    reject_incremental,
+    replayed_copy,
+)
+from velocity.py.cluster.node.log_store import BASE
+from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Members
+from velocity.py.cluster.state.last_write_wins import APPLIED, MEMBERS
 from velocity.py.cluster.status import merged_checks, merged_stats
-from velocity.py.config.settings import Config
+from velocity.py.config.settings import Config, path_setting
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Stats
 
+APPLY_TIMEOUT = 1.0  # seconds that a running node gets to apply its log before a backup does
+POLL_INTERVAL = 0.02  # seconds
+
 
 class OfflineAdmin(EmbeddedAdmin):
-    """Covers the local engine and the replicated ones."""
+    """Covers the local engine and the replicated ones. `directory` is an absolute path."""
 
-    def __init__(self, local: Engine, config: Config, replicated: Sequence[Engine]) -> None:
+    def __init__(
+        self, local: Engine, config: Config, replicated: Sequence[Engine], directory: str
+    ) -> None:
         super().__init__(local, config)
-        self._replicated = replicated
+        self._replicated, self._directory = replicated, directory
 
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._replicated)
@@ -40,11 +56,69 @@ class OfflineAdmin(EmbeddedAdmin):
         since: str | os.PathLike[str] | None,
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
-        return backup_node(self.engines(), file, since, progress)
+        reject_incremental(since)
+        directory = os.path.dirname(os.path.abspath(path_setting("file", file)))
+        with self.replayed_engines(directory) as replayed:
+            return backup_node(replayed or self.engines(), file, None, progress)
 
-    def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
+    @contextmanager
+    def backup_source(self, before: Summary | None) -> Iterator[Engine]:
         reject_incremental(before)
-        return merged_engine(self.engines(), None)
+        with (
+            self.replayed_engines(None) as replayed,
+            merged_engine(replayed or self.engines(), None) as engine,
+        ):
+            yield engine
+
+    @contextmanager
+    def replayed_engines(self, directory: str | None) -> Iterator[Sequence[Engine] | None]:
+        """Yield the engines as they would be with the complete Raft log applied, or None if it is.
+
+        The entries may be uncommitted, so they are applied to a copy in `directory`.
+        """
+        if not os.path.exists(os.path.join(self._directory, "journal", "MANIFEST")):
+            yield None  # the conversion of a standalone directory was interrupted
+            return
+        with self._open_journal() as journal:
+            if self._has_applied(_last_index(journal)):
+                yield None
+                return
+            replica, eventual = self._replicated
+            parts = {"journal": engine_of(journal), "replicated": replica, "eventual": eventual}
+            with replayed_copy(parts, directory) as copies:
+                yield (self._engine, *copies)
+
+    def _open_journal(self) -> VelocityDB:
+        return VelocityDB(Config(os.path.join(self._directory, "journal"), read_only=True))
+
+    def _has_applied(self, index: int) -> bool:
+        """Whether the node has applied an entry. A running node is given some time to do so."""
+        replica, eventual = self._replicated
+        if not self.is_running():
+            self.refresh(math.inf)
+            applied = _applied_index(replica, REPLICA_META), _applied_index(eventual, EVENTUAL_META)
+            return min(applied) >= index
+        # A running node merges eventual writes first, but does not store that index every time.
+        deadline = time.monotonic() + APPLY_TIMEOUT
+        while _applied_index(replica, REPLICA_META) < index:
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(POLL_INTERVAL)
+        self.refresh(math.inf)
+        return True
+
+    def is_running(self) -> bool:
+        """Whether a process has the directory open, even one whose pid is unknown here."""
+        return any(directory_owner(self._engine))
+
+    def identity(self) -> tuple[str | None, int]:
+        """Return the node's address, if its cluster has recorded one, and the cluster ID."""
+        with self._open_journal() as journal:
+            name = journal["log"][BASE]["node"]
+        members = Members.from_dict(
+            CollectionBase(self._replicated[0], REPLICA_META)[MEMBERS].fields
+        )
+        return members.info.get(name, {}).get("address"), members.cluster
 
     def stats(self) -> Stats:
         counters = merged_stats(self._engine, self._replicated)
@@ -72,7 +146,9 @@ class OfflineBackend(EmbeddedBackend):
             self._replicated, self._eventual = part("replicated"), part("eventual")
             self._parts = stack.pop_all()
         engines = self._replicated.engine, self._eventual.engine
-        self.admin = OfflineAdmin(self.engine, config, engines)
+        self.admin = OfflineAdmin(
+            self.engine, config, engines, os.path.abspath(str(config.data_dir))
+        )
 
     def close(self) -> None:
         self._parts.close()
@@ -98,3 +174,32 @@ class OfflineBackend(EmbeddedBackend):
         elif (handle := self._replicated.collection(name)).consistency is Consistency.EVENTUAL:
             handle = self._eventual.collection(name)
         return ProxyCollection(handle, self.intercept)
+
+
+def offline_admin(db: VelocityDB) -> OfflineAdmin | None:
+    """Return the Admin of `db` if that is a node's directory, opened without `cluster`."""
+    admin = db._backend.admin
+    return admin if isinstance(admin, OfflineAdmin) else None
+
+
+@contextmanager
+def with_complete_log(db: VelocityDB) -> Iterator[VelocityDB]:
+    """Yield `db`, or a copy with the missing entries if it is a stopped node that has some."""
+    admin = offline_admin(db)
+    if admin is None or admin.is_running():
+        yield db
+        return
+    with admin.replayed_engines(None) as replayed:
+        with nullcontext(db) if replayed is None else merged_database(replayed, None) as complete:
+            yield complete
+
+
+def _last_index(journal: VelocityDB) -> int:
+    """Return the index of the last entry in the database of an EngineLogStore."""
+    for entry in journal["log"].scan(start="e", reverse=True, limit=1):
+        return int(entry.id[1:], 16)
+    return int(journal["log"][BASE]["index"])
+
+
+def _applied_index(engine: Engine, meta: str) -> int:
+    return int(CollectionBase(engine, meta).get(APPLIED, {"index": 0})["index"])

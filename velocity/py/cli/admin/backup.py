@@ -21,7 +21,8 @@ def add_commands(commands: Any) -> None:
         run_backup,
         "write a full or incremental backup to a file",
         ["backup -d shop full.vdb", "backup -d shop incremental.vdb --since full.vdb"],
-        "The database can be in use during the backup.",
+        "The database can be in use during the backup. The backup of a cluster node's directory "
+        "includes the entries of its Raft log that the node has not applied.",
     )
     add_database(parser)
     parser.add_argument("file", help="backup file to write")

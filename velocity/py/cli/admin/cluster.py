@@ -1,4 +1,4 @@
-"""The cluster command: membership and certificates."""
+"""The cluster command: membership, repair and certificates."""
 
 from __future__ import annotations
 
@@ -11,13 +11,22 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin.certificates import checked_host, make_certificates
 from velocity.py.cli.common.arguments import Parser
-from velocity.py.cli.common.database import connect_to
+from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.database import check_exists, connect_to
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, print_result
-from velocity.py.cli.common.options import add_command, add_connection, add_json
+from velocity.py.cli.common.options import (
+    add_command,
+    add_connection,
+    add_data_dir,
+    add_json,
+    data_dir,
+)
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.config.cluster import checked_name
 from velocity.py.runtime.aliases import with_aliases
+
+EXIT_DIVERGED, EXIT_NOT_COMPARED = 1, 3
 
 
 def add_commands(commands: Any) -> None:
@@ -29,7 +38,12 @@ def add_commands(commands: Any) -> None:
         ["cluster members --connect 127.0.0.1:7001"],
     )
     actions = parser.add_commands("action", help="the action to run")
+    _add_membership_actions(actions)
+    _add_repair_actions(actions)
+    _add_certificate_actions(actions)
 
+
+def _add_membership_actions(actions: Any) -> None:
     parser = add_command(
         actions,
         "members",
@@ -63,6 +77,62 @@ def add_commands(commands: Any) -> None:
     _add_node_connection(parser)
     parser.add_argument("name", help="id of the node to remove")
 
+    parser = add_command(
+        actions,
+        "transfer-leader",
+        run_transfer_leader,
+        "make another voter the leader",
+        ["cluster transfer-leader n2 --connect 127.0.0.1:7001"],
+    )
+    _add_node_connection(parser)
+    parser.add_argument(
+        "name", nargs="?", help="id of the new leader (the most up-to-date voter by default)"
+    )
+    add_json(parser)
+
+
+def _add_repair_actions(actions: Any) -> None:
+    parser = add_command(
+        actions,
+        "check",
+        run_check,
+        "compare the replicas of all nodes",
+        ["cluster check --connect 127.0.0.1:7001"],
+        "Compares checksums of the quorum and strong collections at one position of the Raft log. "
+        f"Exits with {EXIT_DIVERGED} if a node has diverged, and otherwise with "
+        f"{EXIT_NOT_COMPARED} if one could not be compared.",
+    )
+    _add_node_connection(parser)
+    add_json(parser, "output one JSON line per node")
+
+    parser = add_command(
+        actions,
+        "resync",
+        run_resync,
+        "rebuild a node from a snapshot of the leader",
+        ["cluster resync n2 --connect 127.0.0.1:7001"],
+        "Replaces its quorum and strong collections, and waits until it serves them again.",
+    )
+    _add_node_connection(parser)
+    parser.add_argument("name", help="id of the node to rebuild")
+    add_json(parser)
+
+    parser = add_command(
+        actions,
+        "recover",
+        run_recover,
+        "turn a surviving node into a new cluster",
+        ["cluster recover -d survivor"],
+        "Use it only if a majority of the voters is lost for good. The node keeps every entry of "
+        "its Raft log and becomes the only member. Its former peers can join with empty "
+        "directories.",
+    )
+    add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
+    parser.set_defaults(storage_mode=None)
+    add_json(parser)
+
+
+def _add_certificate_actions(actions: Any) -> None:
     parser = add_command(
         actions,
         "init-certs",
@@ -113,10 +183,7 @@ def run_members(options: argparse.Namespace) -> int:
         for row, member in zip(rows, members):
             lag = lags.get(member.node_id)
             row.insert(4, "" if lag is None else f"{lag:.1f} s")
-        print_table(["node", "address", "state", "role", "lag", "error"], rows)
-    else:
-        for row in rows:
-            print(" ".join(row).rstrip())
+    _print_rows(["node", "address", "state", "role", "lag", "error"], rows)
     return 0
 
 
@@ -129,6 +196,69 @@ def run_add(options: argparse.Namespace) -> int:
 def run_remove(options: argparse.Namespace) -> int:
     with _connect_to_node(options) as db:
         db.cluster.remove_node(options.name)
+    return 0
+
+
+def run_transfer_leader(options: argparse.Namespace) -> int:
+    with _connect_to_node(options) as db:
+        leader = db.cluster.transfer_leadership(options.name)
+    print_result(options, {"leader": leader}, f"the leader is {leader}")
+    return 0
+
+
+def run_check(options: argparse.Namespace) -> int:
+    with _connect_to_node(options) as db:
+        checks = db.cluster.check()
+    rows = []
+    for each in checks:
+        checksum = None if each.checksum is None else f"{each.checksum:016x}"
+        if options.json:  # as a string, because many parsers round large integers
+            print(dump_json({**vars(each), "checksum": checksum}))
+        rows.append([each.node_id, each.status, str(each.index), checksum or "-", each.detail])
+    if not options.json:
+        _print_rows(["node", "status", "index", "checksum", "detail"], rows)
+    if diverged := [each.node_id for each in checks if each.status == "diverged"]:
+        print_notice(
+            f"velocity cluster: diverged: {', '.join(diverged)}. Rebuild each with "
+            "`velocity cluster resync NODE`"
+        )
+        return EXIT_DIVERGED
+    if unknown := [each.node_id for each in checks if not each.agrees]:
+        print_notice(f"velocity cluster: could not be compared: {', '.join(unknown)}")
+        return EXIT_NOT_COMPARED
+    return 0
+
+
+def _print_rows(names: list[str], rows: list[list[str]]) -> None:
+    """Print a table on a terminal, and otherwise plain lines."""
+    if on_terminal():
+        print_table(names, rows)
+    else:
+        for row in rows:
+            print(" ".join(row).rstrip())
+
+
+def run_resync(options: argparse.Namespace) -> int:
+    with _connect_to_node(options) as db:
+        db.cluster.resync(options.name)
+    print_result(options, {"node_id": options.name}, f"node {options.name} has been rebuilt")
+    return 0
+
+
+def run_recover(options: argparse.Namespace) -> int:
+    from velocity.py.cluster.recover import recover  # requires the cluster extra
+
+    path = data_dir(options)
+    check_exists(path)
+    done = recover(path)
+    print_result(
+        options,
+        done._asdict(),
+        f"{path}: node {done.node_id} is the only member of the new cluster {done.cluster_id}",
+        f"Raft log entries applied: {done.entries:,}",
+        f"members removed: {', '.join(done.removed) or 'none'}",
+        "Start this node, then start the other nodes with --join and empty data directories",
+    )
     return 0
 
 

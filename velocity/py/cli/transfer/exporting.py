@@ -28,6 +28,7 @@ from velocity.py.cli.formats.extensions import format_of
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.cli.transfer.schema_lines import schema_line
+from velocity.py.cluster.offline import with_complete_log
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.files import retry_interrupted, sync_file
 
@@ -70,7 +71,7 @@ def add_commands(commands: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     format = options.format or format_of(options.output) or "json"
-    with open_database(options, read_only=True) as db:
+    with open_database(options, read_only=True) as opened, with_complete_log(opened) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         collections = [collection_of(db, name) for name in names]
         if options.id_field is None and format in ("json", "msgpack"):

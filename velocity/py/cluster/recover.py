@@ -1,0 +1,87 @@
+"""Turns the stopped survivor of a cluster that has lost its majority into a new cluster.
+
+The first durable change is a configuration entry with a new cluster ID, in which the node is the
+only member. An interrupted recovery thus leaves either the old member, or a node that commits its
+complete log when it starts. In both cases the recovery can be repeated.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from contextlib import closing
+from typing import NamedTuple
+
+from velocity._core.errors import ConfigError, DatabaseLockedError
+from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.cluster.raft.members import Members, pack_members
+from velocity.py.cluster.replay import open_stopped, replay
+from velocity.py.cluster.state.machine import DocumentStateMachine
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import StorageMode
+
+
+class Recovery(NamedTuple):
+    """The result of `recover`."""
+
+    node_id: str
+    cluster_id: int
+    entries: int  # the entries of the log that the node had not applied
+    removed: list[str]  # the other members of the old cluster
+
+
+def recover(directory: str) -> Recovery:
+    """Make a stopped node the only member of a new cluster.
+
+    Raises ConfigError if the directory is not that of a member, and DatabaseLockedError if it is in
+    use.
+    """
+    if not os.path.exists(os.path.join(directory, "journal", "MANIFEST")):
+        raise ConfigError(
+            f"{directory} is not the data directory of a cluster node: it has no Raft log"
+        )
+    with closing(_lock(directory)), open_stopped(directory) as (log, state):
+        name, old = state.name, log.latest_members()[1]
+        if not old.all:
+            raise ConfigError(
+                f"{directory}: node {name!r} has not received any data from its cluster. Recover "
+                "another node, or restore a backup"
+            )
+        members = Members(
+            voters=(name,),
+            info={name: old.info.get(name, {})},
+            cluster=secrets.randbits(62) + 1,
+            version=old.version,
+        )
+        entries = max(0, log.last_index - state.replica.applied[0])
+        removed = sorted({*old.all, *state.members.all} - {name})
+        _commit_all(log, state, members)
+    return Recovery(name, members.cluster, entries, removed)
+
+
+def _lock(directory: str) -> EmbeddedBackend:
+    """Open the engine of the local collections, whose lock a node takes first."""
+    try:
+        return EmbeddedBackend(Config(directory, storage_mode=StorageMode.PERSISTENT))
+    except DatabaseLockedError as error:
+        process = f" by process {error.pid}" if error.pid else ""
+        raise DatabaseLockedError(
+            f"{directory} is in use{process}. Stop the node before you recover it", error.pid
+        ) from None
+
+
+def _commit_all(log: RaftLog, state: DocumentStateMachine, members: Members) -> None:
+    """Apply the complete log and then `members`, and leave the log empty."""
+    # After a snapshot, one part of the state can be ahead of the log and of the other part.
+    ahead_index, ahead_term = max(state.replica.applied, state.merger.applied)
+    term = max(log.term, ahead_term) + 1
+    log.setCurrentTerm(term, None)
+    log.add(pack_members(members), log.last_index + 1, term)
+    log.sync()
+    replay(log, state)
+    end = max(log.last_index, ahead_index) + 1
+    state.apply(end, term, None, members)
+    state.flush()
+    log.align_with_state(end, term, members)
+    log.sync()
