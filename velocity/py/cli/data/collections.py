@@ -13,6 +13,7 @@ from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.writing import open_for_writing
 
 
 def add_commands(commands: Any) -> None:
@@ -75,7 +76,7 @@ def describe_collection(collection: Collection) -> dict[str, Any]:
 
 
 def run_drop(options: argparse.Namespace) -> int:
-    with open_database(options) as db:
+    with open_for_writing(options) as db:
         documents = len(collection_of(db, options.collection))
         if not options.yes:
             _confirm(f"drop {options.collection!r} with {counted(documents, 'documents')}?")

@@ -9,10 +9,11 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import standard_input
-from velocity.py.cli.common.database import collection_of, open_database, warn_if_unreplicated
+from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields, print_result
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
+from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.formats.json_values import decoded
 
 
@@ -96,9 +97,8 @@ def run_put(options: argparse.Namespace) -> int:
     fields = load_fields(
         _read_standard_input() if options.fields == "-" else options.fields, "the document"
     )
-    with open_database(options, create=True) as db:
-        with warn_if_unreplicated(options, db, options.collection):
-            collection = db.create_collection(options.collection, if_not_exists=True)
+    with open_for_writing(options, create=True) as db:
+        collection = collection_to_write(options, db, options.collection)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0
@@ -113,7 +113,7 @@ def _read_standard_input() -> str:
 
 
 def run_delete(options: argparse.Namespace) -> int:
-    with open_database(options) as db:
+    with open_for_writing(options) as db:
         if not collection_of(db, options.collection).delete(options.id):
             raise _not_found(options)
     return 0

@@ -18,6 +18,7 @@ from velocity.py.cli.common.json_text import (
 )
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.documents import with_metadata
 
 TABLE_LIMIT = 100  # the default of --limit for a table
@@ -128,7 +129,7 @@ def run_aggregate(options: argparse.Namespace) -> int:
         raise InputError(f"the pipeline must be a JSON array, got {json_type(pipeline)}")
     stages = {name for stage in pipeline if isinstance(stage, dict) for name in stage}
     writes = stages & {"$out", "$merge"}
-    with open_database(options, read_only=not writes) as db:
+    with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         results = collection_of(db, options.collection).aggregate(pipeline)
     if on_terminal() and not options.json:
         _print_rows(results)

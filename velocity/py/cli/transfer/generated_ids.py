@@ -1,12 +1,13 @@
 """Generates ids for documents that are imported without one.
 
 Repeating an interrupted import must not store documents twice. The ids of a file are therefore
-derived from a seed, which stays in the data directory until the import is complete. A second
-attempt gives the same documents the same ids.
+derived from a seed, which stays on disk until the import is complete. A second attempt gives the
+same documents the same ids.
 """
 
 from __future__ import annotations
 
+import argparse
 import os
 import re
 import secrets
@@ -16,6 +17,8 @@ from contextlib import suppress
 from hashlib import blake2b
 from typing import IO
 
+from velocity.py.cli.common.options import data_dir
+from velocity.py.cli.common.settings import warn
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.values.ids import encode
 
@@ -23,14 +26,35 @@ _RANDOM_BITS = 80
 _STEP_BITS = 32  # a random gap between ids, so that one does not predict the next
 
 
+def seed_directory(options: argparse.Namespace) -> str | None:
+    """Return the data directory, or with --connect one in the user's state directory.
+
+    Returns None, with a warning, if that cannot be created.
+    """
+    if options.connect is None:
+        return data_dir(options)
+    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+    directory = os.path.join(state, "velocity")
+    try:
+        os.makedirs(directory, 0o700, exist_ok=True)
+    except OSError as error:
+        warn(
+            options,
+            f"cannot create {directory}: {error.strerror}. If this import is interrupted, a second "
+            "attempt generates other ids. Set XDG_STATE_HOME to a writable directory",
+        )
+        return None
+    return directory
+
+
 class IdGenerator:
     """Derives ascending ids from the positions of the documents in one file."""
 
-    def __init__(self, directory: str, collection: str, file: IO[bytes]) -> None:
+    def __init__(self, directory: str | None, collection: str, file: IO[bytes]) -> None:
         self._seed = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
         self._seed_path = ""
         status = os.fstat(file.fileno())
-        if stat.S_ISREG(status.st_mode):  # a pipe's content cannot be identified later
+        if directory and stat.S_ISREG(status.st_mode):  # a pipe cannot be identified later
             identity = (
                 collection,
                 status.st_dev,

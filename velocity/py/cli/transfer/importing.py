@@ -7,15 +7,24 @@ import codecs
 import io
 import os
 import re
+import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Container, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from datetime import datetime, timedelta, timezone
 from tempfile import TemporaryDirectory
 from typing import Any, cast
 
-from velocity._core.errors import StorageError, VelocityError
+from velocity._core.errors import (
+    ConsistencyError,
+    DatabaseClosedError,
+    ReadOnlyError,
+    StorageError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity._core.suggestions import did_you_mean
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, open_stream, print_notice
@@ -35,16 +44,22 @@ from velocity.py.cli.common.options import (
     check_minimum,
     data_dir,
 )
+from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.formats import FORMATS, ReadOptions, Source, read
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
 from velocity.py.cli.formats.nested_lists import lists_in
-from velocity.py.cli.transfer.generated_ids import IdGenerator
+from velocity.py.cli.transfer.generated_ids import IdGenerator, seed_directory
 from velocity.py.cli.transfer.lookalikes import Normalizer
 from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_line
 from velocity.py.cli.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
 from velocity.py.config.settings import Config
+from velocity.py.records.operation import BatchOperation
+from velocity.py.wire.values import encoded
 
 BATCH = 1000  # documents per write
+BATCH_BYTES = 2 << 20  # a write also ends at this size, well below the limit of a Raft log entry
+# Errors of the database, which --on-error skip must not take for those of a document.
+FATAL = (DatabaseClosedError, ReadOnlyError, StorageError, UnavailableError)
 FIELDS_SHOWN = 10  # in an error message
 RECORD_KEYS = {"collection", "id", "fields", "expires", "version", "created", "modified"}
 
@@ -155,7 +170,8 @@ def run(options: argparse.Namespace) -> int:
             return importer.run(
                 opened.enter_context(_scratch_database(target)), file, source, target
             )
-        return importer.run(opened.enter_context(open_database(options, create=True)), file, source)
+        db = opened.enter_context(open_for_writing(options, create=True))
+        return importer.run(db, file, source)
 
 
 class _Importer:
@@ -170,7 +186,6 @@ class _Importer:
         check_minimum("--skip", options.skip, 0)
         self._options = options
         self._collection: str | None = None  # the first collection that a record names
-        self._seen: set[str] = set()  # the target collections of earlier batches
         # Ids must have one type: a number among strings may have lost its leading zeros.
         self._id_kind: type | None = None
         self._read = options.skip  # the number of documents processed so far
@@ -190,12 +205,12 @@ class _Importer:
         self._summary.unit = source.unit
         self._ids = None
         if self._options.auto_id and not self._options.dry_run:
-            self._ids = IdGenerator(data_dir(self._options), self._options.collection, file)
+            self._ids = IdGenerator(seed_directory(self._options), self._options.collection, file)
         try:
             self._import(db, source)
         except InputError:
             raise
-        except BaseException:  # a full disk, Ctrl-C
+        except BaseException:  # a full disk, a lost majority, Ctrl-C
             print_notice(f"velocity import: stopped {self._resume_hint('Resume')}")
             raise
         if self._ids:
@@ -217,7 +232,7 @@ class _Importer:
 
     def _import(self, db: VelocityDB, source: Source) -> None:
         batch: list[InputDocument] = []
-        last, nth = 0, 0
+        last, nth, size = 0, 0, 0
         for number, (line, value) in enumerate(source.values, 1):
             nth = nth + 1 if line == last else 1
             last = line
@@ -230,13 +245,17 @@ class _Importer:
                     with warn_if_unreplicated(self._options, db, name):
                         create_collection(db, name, value)
                     continue
-                batch.append(self._document(position, value, source.wrappers))
+                document = self._document(position, value, source.wrappers)
+                size = (size if batch else 0) + len(encoded({"fields": document.fields}))
+                batch.append(document)
+            except FATAL:
+                raise
             except (InputError, VelocityError, RecursionError) as error:
                 self._store(db, batch)
                 batch.clear()
                 deep = isinstance(error, RecursionError)
                 self._reject(position, InputError("nested too deeply") if deep else error)
-            if len(batch) == BATCH:
+            if len(batch) == BATCH or size >= BATCH_BYTES:
                 self._store(db, batch)
                 batch.clear()
                 self._progress.show(self._summary.documents)
@@ -330,52 +349,81 @@ class _Importer:
         try:
             self._apply(db, live)
             self._summary.expired += len(batch) - len(live)
-        except StorageError:
+        except FATAL:
             raise
         except VelocityError as error:
             if len(batch) > 1:
-                for each in batch:  # retry one by one to find the invalid document
-                    self._store(db, [each])
+                # Bisect to find the invalid document, or the end of a consistency level.
+                self._store(db, batch[: len(batch) // 2])
+                self._store(db, batch[len(batch) // 2 :])
                 return
             self._reject(batch[0].position, error)
         if batch:
             self._read = batch[-1].position.number
 
     def _apply(self, db: VelocityDB, batch: list[InputDocument]) -> None:
-        names = {each.collection for each in batch}
-        for name in names - self._seen:
-            with warn_if_unreplicated(self._options, db, name):
-                db.create_collection(name, if_not_exists=True)
-        self._seen |= names
-        handles = {name: db.create_collection(name, if_not_exists=True) for name in names}
-        ids = defaultdict(list)
-        for each in batch:
-            ids[each.collection].append(each.id)
+        options = self._options
+        names = dict.fromkeys(each.collection for each in batch)
+        handles = {name: collection_to_write(options, db, name) for name in names}
+        existing = _stamps(handles, batch)
+        if target := self._target_db:
+            in_target = {name: target[name] for name in target if name in names}
+            existing = {**_stamps(in_target, batch), **existing}
+        stored = _with_free_ids(batch, existing) if options.insert_only else batch
+        _write(db, handles, stored)
+        self._summary.count(batch, existing, options.insert_only)
+        if not self._summary.first_stamp:
+            self._summary.first_stamp = min(_stamps(handles, stored).values(), default=0)
 
-        def stamps(db: VelocityDB) -> dict[tuple[str, str], int]:
-            return {
-                (name, document.id): document._stamp
-                for name in names.intersection(db.list_collections())
-                for document in db[name].get_many(ids[name])
-                if document is not None
-            }
 
-        existing = stamps(db)
-        if self._target_db:
-            existing = {**stamps(self._target_db), **existing}
-        if self._options.insert_only:
-            batch = self._summary.new(batch, existing)
-            existing = {}
+def _write(
+    db: VelocityDB, collections: Mapping[str, Collection], batch: list[InputDocument]
+) -> None:
+    """Store a batch atomically."""
+    try:
         db._backend.apply(
-            ("restore", handles[each.collection], each.id, each.fields, each.expiry, None)
+            ("restore", collections[each.collection], each.id, each.fields, each.expiry, None)
             for each in batch
         )
-        self._summary.count(batch, existing)
-        if not self._summary.first_stamp:
-            stored = {(each.collection, each.id) for each in batch}
-            self._summary.first_stamp = min(
-                (stamp for key, stamp in stamps(db).items() if key in stored), default=0
+    except ConsistencyError:
+        # A node takes that for a transaction, which eventual collections do not support. A batch
+        # has no absolute expiry times, so documents expire later by the duration of the call.
+        now = time.time_ns()
+        db.batch(
+            BatchOperation(
+                "put",
+                each.collection,
+                each.id,
+                each.fields,
+                ttl=max(each.expiry - now, 1000) / 1e9 if each.expiry else None,
             )
+            for each in batch
+        )
+
+
+def _stamps(
+    collections: Mapping[str, Collection], batch: list[InputDocument]
+) -> dict[tuple[str, str], int]:
+    """Return the commit timestamps of those documents of a batch that exist in `collections`."""
+    ids = defaultdict(list)
+    for each in batch:
+        ids[each.collection].append(each.id)
+    return {
+        (name, document.id): document._stamp
+        for name, collection in collections.items()
+        for document in collection.get_many(ids[name])
+        if document is not None
+    }
+
+
+def _with_free_ids(
+    batch: list[InputDocument], existing: Container[tuple[str, str]]
+) -> list[InputDocument]:
+    """Return the first document of a batch for each id that does not exist."""
+    first: dict[tuple[str, str], InputDocument] = {}
+    for each in batch:
+        first.setdefault((each.collection, each.id), each)
+    return [each for key, each in first.items() if key not in existing]
 
 
 @contextmanager
@@ -424,8 +472,8 @@ def _expiry(expires: Any) -> int:
     if expires is None:
         return 0
     try:
-        time = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
-        ns = (time - _EPOCH) // timedelta(microseconds=1) * 1000
+        instant = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
+        ns = (instant - _EPOCH) // timedelta(microseconds=1) * 1000
     except (TypeError, ValueError, InputError):
         raise InputError(f"expires must be an RFC 3339 datetime, got {expires!r:.80}") from None
     if ns >= 1 << 63:

@@ -46,33 +46,24 @@ class Summary:
         self.unit = "line"
         self._first_repeated = ""
 
-    def count(self, batch: Iterable[InputDocument], existing: dict[tuple[str, str], int]) -> None:
+    def count(
+        self,
+        batch: Iterable[InputDocument],
+        existing: dict[tuple[str, str], int],
+        insert_only: bool,
+    ) -> None:
         """Count a stored batch. `existing` has the commit timestamps from before the batch."""
         for each in batch:
             key = each.collection, each.id
             stamp = existing.get(key)
             if self._is_repeated(stamp):
                 self._repeat(each)
+            elif insert_only and stamp is not None:
+                self.skipped_existing += 1
             else:
                 self.documents += 1
                 self.replaced += stamp is not None
-            existing[key] = -1  # written by this batch
-
-    def new(
-        self, batch: list[InputDocument], existing: dict[tuple[str, str], int]
-    ) -> list[InputDocument]:
-        """Return the documents whose ids are free, for --insert-only, and count the others."""
-        free = []
-        for each in batch:
-            key = each.collection, each.id
-            if key not in existing:
-                free.append(each)
-                existing[key] = -1
-            elif self._is_repeated(existing[key]):
-                self._repeat(each)
-            else:
-                self.skipped_existing += 1
-        return free
+                existing[key] = -1  # written by this batch
 
     def _is_repeated(self, stamp: int | None) -> bool:
         return stamp is not None and (stamp == -1 or 0 < self.first_stamp <= stamp)
