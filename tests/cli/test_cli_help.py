@@ -6,7 +6,6 @@ import argparse
 import io
 import re
 import shlex
-import shutil
 import sys
 from pathlib import Path
 
@@ -105,8 +104,6 @@ WRITERS = {
 def test_examples_without_a_server_run(example, shop, monkeypatch):
     if "simulate" in example:
         pytest.importorskip("pysyncobj")
-    if "init-certs" in example and shutil.which("openssl") is None:
-        pytest.skip("needs openssl")
     monkeypatch.setattr(sys, "stdin", io.StringIO("count users\n"))  # for the shell
     for file, writer in WRITERS.items():
         if file in example and writer != example:

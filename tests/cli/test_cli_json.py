@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 
 import pytest
 
@@ -59,8 +58,6 @@ def test_a_command_prints_json(command, directory, capfd):
 
 
 def test_init_certs_prints_json(directory, capfd):
-    if shutil.which("openssl") is None:
-        pytest.skip("needs openssl")
     made = directory / "certificates"
     assert main(["cluster", "init-certs", str(made), "n1", "--json"]) == 0
     assert json.loads(capfd.readouterr().out)["files"] == sorted(

@@ -10,6 +10,21 @@ from velocity.py.config.settings import flag_setting, seconds_setting
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.wire.addresses import UNIX
 
+TOKEN_MAX = 2048  # bytes; a token must fit in HELLO
+
+
+def _checked(token: object) -> str | None:
+    """Return the token, or raise a ConfigError that does not show it."""
+    if token is None:
+        return None
+    if not isinstance(token, str):
+        raise ConfigError(f"token must be a string or None, got {type(token).__name__}")
+    if not token.isprintable():
+        raise ConfigError("token must have only printable characters. Remove any line break")
+    if not 0 < (size := len(token.encode())) <= TOKEN_MAX:
+        raise ConfigError(f"token must have 1 to {TOKEN_MAX} bytes, got {size}")
+    return token
+
 
 def _is_url(address: object) -> bool:
     """unix:///a/b is not a URL but the socket /a/b."""
@@ -23,31 +38,36 @@ def connect(
     default: Default | None = None,
     insecure: bool = False,
     tracing: bool = False,
+    token: str | None = None,
 ) -> VelocityDB:
     """Connect to a database server, or open a storage backend by its URL.
 
     Args:
-        *addresses: One or more addresses, each `HOST:PORT` or `unix:PATH`. If one fails, the next
-            is tried. Alternatively a single URL, such as `velocity://HOST:PORT`.
+        *addresses: One or more addresses, each `HOST:PORT` or `unix:PATH`. If one fails, or its
+            node cannot reach a majority, the next is used. Alternatively a single URL, such as
+            `velocity://HOST:PORT`.
         tls: The client's certificates. Required for a non-loopback address, unless `insecure` is
             True.
-        timeout: Seconds to wait for a server to respond. A call that the server has accepted may
-            take longer.
+        timeout: Seconds to wait for a server to respond, and for a node to reach a majority. A call
+            that the server is executing may take longer.
         default: A function that converts an unsupported value to a supported one, as in
             `json.dumps`.
         insecure: Allow a non-loopback address without TLS, and so without encryption or
             authentication.
         tracing: Emit an OpenTelemetry span for each call.
+        token: An access token to which the server's configuration grants a role.
 
     Returns:
         The database, with the same methods as one that is opened in this process.
 
     Raises:
-        UnavailableError: No server responded.
-        ConfigError: An argument is invalid, or the URL scheme is unknown.
+        UnavailableError: No server responded, or a certificate was rejected.
+        PermissionDeniedError: The server grants no role to the token or the certificate.
+        ConfigError: An argument is invalid, the URL scheme is unknown, or the addresses belong to
+            different clusters.
     """
     options = ConnectOptions(
-        tls_setting(tls), seconds_setting("timeout", timeout), default, insecure
+        tls_setting(tls), seconds_setting("timeout", timeout), default, insecure, _checked(token)
     )
     tracing = flag_setting("tracing", tracing)
     if not any(map(_is_url, addresses)):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -42,12 +42,14 @@ class ConnectOptions:
         timeout: Seconds to wait for a server to respond.
         default: A function that converts an unsupported value to a supported one, or None.
         insecure: Whether a non-loopback address may be used without TLS.
+        token: The client's access token, or None.
     """
 
     tls: TLSConfig | None = None
     timeout: float = 5.0
     default: Default | None = None
     insecure: bool = False
+    token: str | None = field(default=None, repr=False)
 
 
 Factory = Callable[[str, ConnectOptions], Backend]
@@ -89,7 +91,8 @@ def _velocity_url(url: str, options: ConnectOptions) -> Backend:
     # Reject these first: errors quote an address, which would show a password.
     if "@" in addresses:
         raise ConfigError(
-            "a velocity:// URL must not have credentials. Pass tls=TLSConfig(...) to authenticate"
+            "a velocity:// URL must not have credentials. Pass tls=TLSConfig(...) to authenticate, "
+            "or a token"
         )
     if "?" in addresses:
         raise ConfigError(

@@ -17,10 +17,11 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
-from velocity.py.wire.handshake import STOP_NOTICE
+from velocity.py.wire.handshake import SHUTTING_DOWN, STOP_NOTICE
 from velocity.py.wire.tls_errors import without_internals
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
+SILENCE_MAX = 3600.0  # the same with a long timeout
 # A connection to a vanished peer fails after 30 seconds: idle time, interval, probe count.
 KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
 BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_interrupt
@@ -44,6 +45,7 @@ class Connection(Channel):
         # After the connection is lost: whether the request with this ID provably had no effect.
         self.had_no_effect: Callable[[int], bool] = lambda request: False
         self.probe = probe
+        self._patient = True  # a reply may take as long as the server is alive
 
     def _receive_some(self, size: int) -> bytes:
         """Wait for as long as the server is alive: a call may take longer than the timeout."""
@@ -71,7 +73,7 @@ class Connection(Channel):
     def _check_silence(self, error: TimeoutError) -> None:
         """Raise the error unless it is the socket's own timeout, after the handshake."""
         reraise_interrupt(error)
-        if not self.about or error.errno is not None:
+        if not (self.about and self._patient) or error.errno is not None:
             raise error
 
     def check_alive(self) -> None:
@@ -134,6 +136,24 @@ class Connection(Channel):
             raise unknown_outcome(self, reason(error)) from None
         if reply is None:
             self.close()
+        return reply
+
+    def ask_within(self, seconds: float, kind: int, payload: bytes) -> Message:
+        """Send a small request, and wait at most `seconds` for its reply.
+
+        Without a reply, closes the connection and raises one of BROKEN.
+        """
+        self._patient = False
+        try:
+            self.socket.settimeout(min(max(seconds, 0.001), SILENCE_MAX))
+            self.send(self.state.next_request(), kind, payload)
+            if (reply := self._receive_reply()) is None:
+                raise EOFError(SHUTTING_DOWN)
+            self.socket.settimeout(self.silence)
+        except BaseException:
+            self.close()
+            raise
+        self._patient = True
         return reply
 
     def _receive_reply(self) -> Message | None:

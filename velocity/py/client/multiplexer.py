@@ -19,10 +19,11 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import TaskWait, Wait, WakeQueue, wake_tasks
 from velocity.py.client.connection import BROKEN, Connection, unanswered, unknown_outcome
+from velocity.py.client.failover import Failover
 from velocity.py.client.pool import Pool
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import in_greenlet, released_on_fork
-from velocity.py.wire.frames import CALL, MULTIPLEX, RESULT, Message, framed
+from velocity.py.wire.frames import CALL, ERROR, MULTIPLEX, RESULT, Message, framed
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -205,24 +206,36 @@ class Multiplexer:
                 return self._pool.exchange(CALL, payload, reads)
             finally:
                 self._pooled_call.release()
-        deadline = time.monotonic() + self._pool.timeout
+        deadline, failover = time.monotonic() + self._pool.timeout, None
         while shared := self._current() or self._connect(deadline):
             request = shared.begin(payload, Wait())
             shared.awake.wait(request.waiter, -1)
-            if request.reply is not None:
-                return request.reply
-            deadline = self._retry_deadline(shared, request, reads, deadline)
+            if (reply := request.reply) is None:
+                deadline = self._retry_deadline(shared, request, reads, deadline)
+                continue
+            if reply.kind != ERROR:
+                return reply
+            failover = failover or Failover(self._pool, reads, deadline)
+            if not (failover.leaves(shared.connection, reply) and failover.finds_node()):
+                return reply
         return self._pool.exchange(CALL, payload, reads)
 
     async def exchange_in_task(self, runner: Runner, payload: bytes, reads: bool) -> Message:
         """As `exchange`, for an asyncio task."""
-        deadline = time.monotonic() + self._pool.timeout
+        deadline, failover = time.monotonic() + self._pool.timeout, None
         while shared := self._current() or await runner.wait(self._connect, deadline):
             request = shared.begin(payload, TaskWait(runner.loop()))
             await request.waiter
-            if request.reply is not None:
-                return request.reply
-            deadline = self._retry_deadline(shared, request, reads, deadline)
+            if (reply := request.reply) is None:
+                deadline = self._retry_deadline(shared, request, reads, deadline)
+                continue
+            if reply.kind != ERROR:
+                return reply
+            failover = failover or Failover(self._pool, reads, deadline)
+            if not (
+                failover.leaves(shared.connection, reply) and await runner.wait(failover.finds_node)
+            ):
+                return reply
         return await runner.wait(self._pool.exchange, CALL, payload, reads)
 
     def _retry_deadline(
@@ -244,7 +257,12 @@ class Multiplexer:
     def _current(self) -> _MultiplexedConnection | None:
         detect_fork()
         shared = self._shared
-        return None if shared is None or shared.stopping else shared
+        if shared is None or shared.stopping:
+            return None
+        if shared.connection.text in self._pool.left:
+            shared.drain()
+            return None
+        return shared
 
     def _connect(self, deadline: float) -> _MultiplexedConnection | None:
         """Return the multiplexed connection, or None if multiplexing is not available."""

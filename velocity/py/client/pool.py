@@ -7,32 +7,35 @@ from __future__ import annotations
 
 import contextlib
 import os
+import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
     SILENCE,
+    SILENCE_MAX,
     Connection,
     connected_to,
-    reason,
     unanswered,
 )
+from velocity.py.client.failover import Failover, LeaderCheck
+from velocity.py.client.identity import ClusterCheck, ForeignServerError
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.forks import reset_on_fork
-from velocity.py.runtime.threads import native_lock
+from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
-from velocity.py.wire.frames import HELLO, Message
-from velocity.py.wire.handshake import SHUTTING_DOWN, hello, read_welcome
-from velocity.py.wire.tls_errors import tls_mistake
+from velocity.py.wire.frames import ERROR, HELLO, Message
+from velocity.py.wire.handshake import hello, read_welcome
 
-SILENCE_MAX = 3600.0  # maximum seconds without a reply before the server is probed
-SILENCE_SHORT = 0.1  # used instead if the timeout is below SILENCE
+SILENCE_SHORT = 0.1  # used instead of SILENCE if the timeout is below it
 PAUSE = 0.05  # seconds between rounds of connection attempts
+ATTEMPT_MIN = 0.01  # seconds that a connection attempt gets even after the deadline
 
 
 class DedicatedConnection:
@@ -41,6 +44,7 @@ class DedicatedConnection:
     def __init__(self) -> None:
         self._connection: Connection | None = None
         self._closed = False
+        self.leader_check = LeaderCheck()
         reset_on_fork(self, DedicatedConnection._drop_inherited)
 
     def _drop_inherited(self) -> None:
@@ -73,12 +77,21 @@ class Pool:
     directory: str | None = None  # the absolute path of a data directory that this process shares
 
     def __init__(
-        self, addresses: Sequence[Address], timeout: float, tls: TLSConfig | None = None
+        self,
+        addresses: Sequence[Address],
+        timeout: float,
+        tls: TLSConfig | None = None,
+        token: str | None = None,
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
         self._tls = None if tls is None else tls.for_client()
+        self._token = token
+        self._cluster = ClusterCheck()
         self.timeout = timeout
+        self.left: set[str] = set()  # the addresses whose connections are not reused
+        self.last_failover = "", float("-inf")  # the address that it chose, and when
+        self.failover_lock = released_on_fork(threading.Lock())  # held to look for a node
         self.closed = False
         self._name = os.urandom(16)
         self._idle: list[Connection] = []
@@ -99,11 +112,18 @@ class Pool:
             connection.close()
 
     def exchange(
-        self, kind: int, payload: bytes, reads: bool, dedicated: DedicatedConnection | None = None
+        self,
+        kind: int,
+        payload: bytes,
+        reads: bool,
+        dedicated: DedicatedConnection | None = None,
+        pinned: bool = False,
     ) -> Message:
         """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
-        supplies and keeps the connection instead of the pool.
+        supplies and keeps the connection instead of the pool. A `pinned` request concerns the node
+        that receives it, so its failure causes no failover.
         """
+        start, failover = time.monotonic(), None
         end = None  # deadline for resending; the first attempt may take any time
         others = len(self.addresses) - 1 if reads else 0
         while True:
@@ -115,10 +135,18 @@ class Pool:
                     raise
                 others, end = others - 1, None
                 continue
-            if reply is not None:
-                (dedicated or self).keep(connection)
-                return reply
-            end = self.resend_until(end, connection)
+            if reply is None:
+                end = self.resend_until(end, connection)
+                continue
+            if reply.kind == ERROR and not pinned:
+                failover = failover or Failover(self, reads, start + self.timeout)
+                if failover.leaves(connection, reply):
+                    connection.close()
+                    if failover.finds_node():
+                        continue
+                    return reply
+            (dedicated or self).keep(connection)
+            return reply
 
     def resend_until(self, end: float | None, lost: Connection) -> float:
         """Return the deadline for resending a call, counted from its first lost connection. Raises
@@ -136,7 +164,8 @@ class Pool:
         """
         connection = self.take_idle(check)
         if connection is None:
-            return self._connect(time.monotonic() + self.timeout if end is None else end)
+            connection = self._connect(time.monotonic() + self.timeout if end is None else end)
+            self.left.discard(connection.text)
         return connection
 
     def take_idle(self, check: bool = True) -> Connection | None:
@@ -154,57 +183,99 @@ class Pool:
 
     def keep(self, connection: Connection) -> None:
         """Return a connection to the pool."""
+        if connection.text in self.left:
+            connection.close()
+            return
         self._idle.append(connection)
         if self.closed:  # checked afterwards, in case of a concurrent close
             connection.close()
 
+    def can_leave(self, connection: Connection) -> bool:
+        """Whether the connection leads to a cluster node, and there are other addresses."""
+        return connection.calls_only and len(self.addresses) > 1
+
+    def leave(self, text: str) -> None:
+        """Stop using an address, until all others have failed too."""
+        self.left.add(text)
+        self._try_last(text)
+        for connection in [each for each in self._idle if each.text == text]:
+            with contextlib.suppress(ValueError):  # another thread has taken it
+                self._idle.remove(connection)
+                connection.close()
+
+    def use(self, connection: Connection) -> None:
+        """Fail over to the address of this connection, and keep the connection."""
+        self.addresses = sorted(self.addresses, key=lambda each: each.text != connection.text)
+        self.left.discard(connection.text)
+        self.last_failover = connection.text, time.monotonic()
+        self.keep(connection)
+
+    def _try_last(self, text: str) -> None:
+        self.addresses = sorted(self.addresses, key=lambda each: each.text == text)
+
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the first address that responds. Failed addresses move to the end."""
-        failures: dict[str, tuple[str, str]] = {}  # the cause and the remedy, by address
+        failures, is_new = Failures(self._tls is not None), self._cluster.known is None
         while True:
-            for address in [only] if only else list(self.addresses):
-                try:
-                    return self._open(address, max(end - time.monotonic(), 0.01))
-                except BROKEN as error:
-                    reraise_interrupt(error)
-                    # An earlier cause is more precise than a later reset, which can overtake a TLS
-                    # alert, or than the timeout of the last attempt, which has little time.
-                    if mistake := tls_mistake(error):
-                        failures[address.text] = mistake
-                    elif address.text not in failures or not (
-                        isinstance(error, TimeoutError) or _is_dropped(error)
-                    ):
-                        failures[address.text] = self._diagnose(address, error)
-                    self.addresses = [each for each in self.addresses if each is not address]
-                    self.addresses.append(address)
-            if time.monotonic() + PAUSE >= end:
-                break
+            addresses = [only] if only else self.addresses
+            attempt = self._attempt_all if is_new and len(addresses) > 1 else self._attempt_each
+            for address, result in attempt(addresses, end):
+                if isinstance(result, Connection):
+                    return result
+                failures.add(address, result)
+                self._try_last(address.text)
+            # An established client outlasts one misconfigured node while the others restart.
+            hopeless = len(failures.misconfigured) >= (1 if is_new else len(set(addresses)))
+            if hopeless or time.monotonic() + PAUSE >= end:
+                raise failures.error()
             time.sleep(PAUSE)
-        causes = "; ".join(f"{text}: {cause}" for text, (cause, _) in failures.items())
-        remedies = ". ".join(dict.fromkeys(remedy for _, remedy in failures.values()))
-        raise UnavailableError(f"cannot connect to a server ({causes}). {remedies}", "not-applied")
 
-    def _diagnose(self, address: Address, error: BaseException) -> tuple[str, str]:
-        """Return the cause and the remedy of a failure that `tls_mistake` does not recognize."""
-        if not _is_dropped(error) or address.path is not None:
-            return reason(error), "Check the address, or start a server with `velocity serve`"
-        if self._tls is None:
-            remedy = "The server may require TLS. If so, pass tls=TLSConfig(...)"
-        else:
-            remedy = "Check that the server uses TLS and trusts the CA of the client's certificate"
-        return "the server closed the connection during the handshake", remedy
+    def _attempt_each(self, addresses: Sequence[Address], end: float) -> Iterator[Attempt]:
+        """Try the addresses in turn. They share the time, since one may never respond."""
+        for index, address in enumerate(addresses):
+            timeout = max((end - time.monotonic()) / (len(addresses) - index), ATTEMPT_MIN)
+            result: Connection | Exception
+            try:
+                result = self.open_checked(address, timeout)
+            except (*BROKEN, ForeignServerError) as error:
+                reraise_interrupt(error)
+                result = error
+            yield address, result
+
+    def _attempt_all(self, addresses: Sequence[Address], end: float) -> Iterator[Attempt]:
+        """Try all addresses at once, and check that those that respond belong to one cluster."""
+        timeout = max(end - time.monotonic(), ATTEMPT_MIN)
+        attempts = attempt_all(addresses, partial(self._open, timeout=timeout))
+        connections = [result for _, result in attempts if isinstance(result, Connection)]
+        self._cluster.admit_all(connections)
+        for connection in connections[1:]:
+            connection.close()
+        for address, result in attempts:
+            if isinstance(result, Connection):
+                self.addresses = sorted(self.addresses, key=lambda each: each is not address)
+            elif not isinstance(result, BROKEN):  # the server has rejected the client
+                raise result
+            yield address, result
+
+    def open_checked(self, address: Address, timeout: float) -> Connection:
+        """Connect to a server of this client's cluster.
+
+        Raises one of BROKEN, ForeignServerError, or the error with which the server rejects it.
+        """
+        connection = self._open(address, timeout)
+        self._cluster.admit(connection)
+        return connection
 
     def _open(self, address: Address, timeout: float) -> Connection:
-        connected = connected_to(address, timeout)
-        try:
-            if self._tls is not None:
-                connected = self._tls.wrap_socket(connected, server_hostname=address.host)
-        except BaseException:
-            connected.close()
-            raise
+        connected = connected_to(address, min(timeout, SILENCE_MAX))
+        if self._tls is not None:
+            connected = self._tls.wrap_socket(connected, server_hostname=address.host)
         connection = Connection(connected, address.text, partial(self._probe, address))
         try:
-            connection.send(0, HELLO, hello(self._name))
+            try:
+                connection.send(0, HELLO, hello(self._name, self.timeout, self._token))
+            except ConnectionError as error:  # the server may have sent its reason before closing
+                reraise_interrupt(error)
             _, kind, payload = connection.receive()
             connection.about = about = read_welcome(kind, payload)
             connection.instance, connection.calls_only = about["instance"], about["calls_only"]
@@ -221,18 +292,8 @@ class Pool:
         try:
             self._connect(time.monotonic() + self.timeout, address).close()
         except UnavailableError:
-            for connection in [each for each in self._idle if each.text == address.text]:
-                with contextlib.suppress(ValueError):  # another thread has taken it
-                    self._idle.remove(connection)
-                    connection.close()
+            self.leave(address.text)
             raise
-
-
-def _is_dropped(error: BaseException) -> bool:
-    """Return whether the server closed the connection without giving a reason."""
-    if isinstance(error, (ConnectionResetError, BrokenPipeError, EOFError)):
-        return str(error) != SHUTTING_DOWN
-    return type(error).__name__ in ("SSLEOFError", "SSLZeroReturnError")  # without importing ssl
 
 
 def _silence(timeout: float) -> float:

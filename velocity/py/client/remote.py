@@ -26,11 +26,15 @@ from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
+
+QUERIES = ("members", "leader", "lags", "number")  # the cluster operations that change nothing
+RESUMABLE = (Consistency.QUORUM, Consistency.STRONG)  # all nodes number their changes alike
 
 
 class RemoteBackend(RpcBackend):
@@ -79,11 +83,23 @@ class RemoteBackend(RpcBackend):
         """`line` holds the connection on which the server keeps a watch or a backup open."""
         payload = self.message(method, collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
+        operation = args[0] if method.name == "cluster" else None
+        pinned = method.name == "read_backup" or operation == "leave"
+        if method.name == "watch" and line is not None and collection is not None:
+            self._check_leader(collection, line)
         try:
-            reply = self.pool.exchange(CALL, payload, reads, line)
+            reply = self.pool.exchange(CALL, payload, reads or operation in QUERIES, line, pinned)
         finally:
             self.writes.count += not reads
-        return result_of(reply)
+        result = result_of(reply)
+        if operation == "leader" and result is None and len(self.pool.addresses) > 1:
+            self.pool.leave(self.pool.addresses[0].text)
+        return result
+
+    def _check_leader(self, collection: Collection, line: DedicatedConnection) -> None:
+        """Keep a watch on a node that has a leader, if it can resume on another node."""
+        if len(self.pool.addresses) > 1 and collection.consistency in RESUMABLE:
+            line.leader_check.run(self.pool, line)
 
     def message(
         self,
@@ -209,7 +225,7 @@ def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBack
     known = [_server_address(each) for each in addresses]
     for address in known:
         address.require_tls(options.tls, options.insecure)
-    pool = Pool(known, options.timeout, options.tls)
+    pool = Pool(known, options.timeout, options.tls, options.token)
     backend, connection = RemoteBackend(pool, options.default), pool.take()
     reported = known_fields(Capabilities, connection.about.get("capabilities", {}))
     backend.capabilities = replace(

@@ -1,33 +1,25 @@
-"""Creates TLS certificates for cluster nodes and clients by running openssl."""
+"""Creates and renews the TLS certificates of cluster nodes and clients in a directory."""
 
 from __future__ import annotations
 
 import ipaddress
 import os
 import re
-import secrets
-import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING
 
 from velocity.py.cli.common.errors import InputError
+from velocity.py.runtime.extras import missing_extra
+from velocity.py.runtime.files import sync_directory, sync_file
 
-DAYS = 3650
+if TYPE_CHECKING:
+    from velocity.py.cli.admin.authority import KeyPair
+
+CA = "ca"
 _HOST = re.compile(r"[A-Za-z0-9*]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?", re.ASCII)
-_SETTINGS = """
-[req]
-distinguished_name = name
-[name]
-[ca]
-basicConstraints = critical, CA:TRUE
-keyUsage = critical, keyCertSign, cRLSign
-subjectKeyIdentifier = hash
-[node]
-basicConstraints = critical, CA:FALSE
-keyUsage = critical, digitalSignature
-subjectKeyIdentifier = hash
-authorityKeyIdentifier = keyid
-"""
 
 
 def make_certificates(directory: str, hosts_by_name: Mapping[str, Sequence[str]]) -> list[str]:
@@ -35,121 +27,92 @@ def make_certificates(directory: str, hosts_by_name: Mapping[str, Sequence[str]]
 
     ca.pem and ca.key are created unless they exist. If InputError is raised, no file is added.
     """
+    signing = _signing()
     for name in hosts_by_name:
         for file in (f"{name}.pem", f"{name}.key"):
             if os.path.lexists(os.path.join(directory, file)):
-                raise InputError(f"{directory}: {file} already exists. Remove it to replace it")
+                raise InputError(
+                    f"{directory}: {file} already exists. Use --renew to renew the certificate, or "
+                    "remove both files to replace its key too"
+                )
     ca_exists = [os.path.exists(os.path.join(directory, file)) for file in ("ca.pem", "ca.key")]
     if any(ca_exists) and not all(ca_exists):
         raise InputError(f"{directory}: ca.pem or ca.key is missing. The CA requires both")
-    os.makedirs(directory, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".new-", dir=directory) as staging:
-        authority = directory if all(ca_exists) else staging
-        if not all(ca_exists):
-            _make_authority(staging)
-        for name, hosts in hosts_by_name.items():
-            _make_certificate(staging, authority, name, hosts)
-        created = sorted(each for each in os.listdir(staging) if each.endswith((".pem", ".key")))
-        for file in created:
-            os.rename(os.path.join(staging, file), os.path.join(directory, file))
-    return created
+    pairs = {} if all(ca_exists) else {CA: signing.make_authority()}
+    authority = pairs.get(CA) or _unexpired(directory, _load(directory, CA))
+    for name, hosts in hosts_by_name.items():
+        pairs[name] = signing.issue(authority, name, hosts)
+    files = {f"{name}.key": pair.key_pem for name, pair in pairs.items()}
+    files |= {f"{name}.pem": pair.certificate_pem for name, pair in pairs.items()}
+    return _install(directory, files)
+
+
+def renew_certificates(directory: str, hosts_by_name: Mapping[str, Sequence[str]]) -> list[str]:
+    """Replace NAME.pem for each name, which may be "ca". Return the replaced files.
+
+    Keys are kept, so a running server never sees a mismatched pair. A name without hosts keeps
+    its previous ones. If InputError is raised, no file is changed.
+    """
+    signing, authority, files = _signing(), _load(directory, CA), {}
+    if CA in hosts_by_name:
+        others = authority.others_in(Path(directory, "ca.pem").read_bytes())
+        authority = signing.make_authority(authority)
+        files["ca.pem"] = authority.certificate_pem + others
+    _unexpired(directory, authority)
+    for name, hosts in hosts_by_name.items():
+        if name != CA:
+            previous = _load(directory, name)
+            renewed = signing.issue(authority, name, hosts or previous.hosts, previous.key)
+            files[f"{name}.pem"] = renewed.certificate_pem
+    return _install(directory, files)
 
 
 def checked_host(host: str) -> str:
-    """Return a host as a subjectAltName entry. Raises InputError if it is invalid."""
+    """Return the host. Raises InputError unless it is an IP address or a DNS name."""
     try:
-        return f"IP:{ipaddress.ip_address(host)}"
+        ipaddress.ip_address(host)
     except ValueError:
         if not _HOST.fullmatch(host):
             raise InputError(f"host must be an IP address or a DNS name, got {host!r}") from None
-        return f"DNS:{host}"
+    return host
 
 
-def _make_authority(directory: str) -> None:
-    settings = _write(directory, "settings", _SETTINGS)
-    _openssl(
-        "req",
-        "-x509",
-        *_new_key(directory, "ca"),
-        "-out",
-        os.path.join(directory, "ca.pem"),
-        "-subj",
-        "/CN=VelocityDB cluster",
-        "-days",
-        str(DAYS),
-        "-config",
-        settings,
-        "-extensions",
-        "ca",
-    )
-
-
-def _make_certificate(directory: str, authority: str, name: str, hosts: Sequence[str]) -> None:
-    alt_names = ", ".join(map(checked_host, hosts))
-    settings = _write(
-        directory, "settings", _SETTINGS + (f"subjectAltName = {alt_names}\n" if alt_names else "")
-    )
-    request = os.path.join(directory, "request")
-    _openssl(
-        "req",
-        *_new_key(directory, name),
-        "-out",
-        request,
-        "-subj",
-        f"/CN={name}",
-        "-config",
-        settings,
-    )
-    _openssl(
-        "x509",
-        "-req",
-        "-in",
-        request,
-        "-out",
-        os.path.join(directory, f"{name}.pem"),
-        "-CA",
-        os.path.join(authority, "ca.pem"),
-        "-CAkey",
-        os.path.join(authority, "ca.key"),
-        "-set_serial",
-        str(secrets.randbits(100) + 1),
-        "-days",
-        str(DAYS),
-        "-extfile",
-        settings,
-        "-extensions",
-        "node",
-    )
-
-
-def _new_key(directory: str, name: str) -> list[str]:
-    """Create a key file with mode 0600, and return the openssl arguments that fill it."""
-    path = _write(directory, f"{name}.key", "")
-    os.chmod(path, 0o600)
-    return [
-        "-newkey",
-        "ec",
-        "-pkeyopt",
-        "ec_paramgen_curve:prime256v1",
-        "-nodes",
-        "-keyout",
-        path,
-    ]
-
-
-def _write(directory: str, name: str, text: str) -> str:
-    path = os.path.join(directory, name)
-    with open(path, "w", encoding="ascii") as file:
-        file.write(text)
-    return path
-
-
-def _openssl(*arguments: str) -> None:
+def _signing() -> ModuleType:
     try:
-        done = subprocess.run(
-            ["openssl", *arguments], capture_output=True, text=True, stdin=subprocess.DEVNULL
-        )
-    except FileNotFoundError:
-        raise InputError("openssl was not found. Install it to create certificates") from None
-    if done.returncode:
-        raise InputError(f"openssl {arguments[0]}: {done.stderr.strip() or 'failed'}")
+        from velocity.py.cli.admin import authority
+    except ImportError:
+        raise InputError(missing_extra("init-certs", "cryptography", "tls")) from None
+    return authority
+
+
+def _load(directory: str, name: str) -> KeyPair:
+    try:
+        contents = [Path(directory, f"{name}.{kind}").read_bytes() for kind in ("pem", "key")]
+        pair: KeyPair = _signing().load_pair(*contents)
+    except OSError as error:
+        raise InputError(f"cannot read {error.filename}: {error.strerror}") from None
+    except ValueError as error:
+        raise InputError(f"{directory}: cannot use {name}.pem and {name}.key: {error}") from None
+    return pair
+
+
+def _unexpired(directory: str, authority: KeyPair) -> KeyPair:
+    if authority.has_expired:
+        raise InputError(f"{directory}: ca.pem has expired. Renew it with --renew ca")
+    return authority
+
+
+def _install(directory: str, files: Mapping[str, bytes]) -> list[str]:
+    """Write all files, then give each its name atomically. Only the owner can read a key."""
+    os.makedirs(directory, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=".new-", dir=directory) as staging:
+        for name, contents in files.items():
+            path, mode = os.path.join(staging, name), 0o600 if name.endswith(".key") else 0o644
+            with open(os.open(path, os.O_WRONLY | os.O_CREAT, mode), "wb") as file:
+                file.write(contents)
+                file.flush()
+                sync_file(file.fileno(), path)
+        for name in files:
+            os.replace(os.path.join(staging, name), os.path.join(directory, name))
+    sync_directory(directory)
+    return sorted(files)

@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
-from velocity.py.cli.admin.certificates import checked_host, make_certificates
+from velocity.py.cli.admin.certificates import checked_host, make_certificates, renew_certificates
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import check_exists, connect_to
@@ -139,7 +139,7 @@ def _add_certificate_actions(actions: Any) -> None:
         run_certificates,
         "create TLS certificates for nodes and clients",
         ["cluster init-certs certs n1=10.0.0.1 n2=10.0.0.2,db2.example.com admin"],
-        "Creates a CA too, unless the directory has one. Requires openssl.",
+        "Creates a CA too, unless the directory has one. Requires the extra velocitydb[tls].",
     )
     parser.add_argument("directory", help="directory for ca.pem, NAME.pem and their keys")
     parser.add_argument(
@@ -147,6 +147,12 @@ def _add_certificate_actions(actions: Any) -> None:
         nargs="+",
         metavar="NAME[=HOST,...]",
         help="a node id with its host names or IP addresses, or a client name",
+    )
+    parser.add_argument(
+        "--renew",
+        action="store_true",
+        help="renew existing certificates, or the CA's with the name 'ca'. They keep their keys, "
+        "and their hosts unless new ones are given",
     )
     add_json(parser)
 
@@ -266,11 +272,12 @@ def run_certificates(options: argparse.Namespace) -> int:
     hosts_by_name: dict[str, list[str]] = {}
     for each in options.names:
         name, _, hosts = each.partition("=")
-        if checked_name(name) == "ca" or name in hosts_by_name:
+        if (checked_name(name) == "ca" and not options.renew) or name in hosts_by_name:
             raise InputError(f"certificate names must be unique and not 'ca', got {name!r}")
         hosts_by_name[name] = hosts.split(",") if hosts else []
         for host in hosts_by_name[name]:
             checked_host(host)
-    created = make_certificates(options.directory, hosts_by_name)
+    make = renew_certificates if options.renew else make_certificates
+    created = make(options.directory, hosts_by_name)
     print_result(options, {"files": created}, *created)
     return 0

@@ -15,7 +15,7 @@ from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.cli.common.database import open_database, through_owner
 from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import human_size
-from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir
+from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir, token_of
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.embedded.call_stats import quantile
 from velocity.py.runtime.aliases import ALIASES
@@ -79,7 +79,8 @@ def run_top(options: argparse.Namespace) -> int:
 
 def _open(options: argparse.Namespace) -> VelocityDB:
     """Prefer a connection to the owner, whose counters cover more than a read-only process's."""
-    owner = through_owner(data_dir(options)) if options.connect is None else None
+    is_local = options.connect is None
+    owner = through_owner(data_dir(options), token_of(options)) if is_local else None
     return owner or open_database(options, read_only=True)
 
 

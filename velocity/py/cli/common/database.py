@@ -22,6 +22,7 @@ from velocity.py.cli.common.options import (
     DEFAULT_MODE,
     data_dir,
     tls_of,
+    token_of,
 )
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.client.connection import connected_to
@@ -63,7 +64,7 @@ def open_database(
     try:
         return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=read_only))
     except DatabaseLockedError:
-        db = through_owner(path)
+        db = through_owner(path, token_of(options))
         if db is None:
             raise
         if options.storage_mode not in (None, mode := db.config.storage_mode.value):
@@ -71,14 +72,14 @@ def open_database(
         return db
 
 
-def through_owner(path: str) -> VelocityDB | None:
+def through_owner(path: str, token: str | None) -> VelocityDB | None:
     """Connect to the process that owns a directory. Return None if it accepts no connections."""
     address = address_of(f"unix:{os.path.join(path, SOCKET)}")
     try:
         connected_to(address, TIMEOUT).close()
     except OSError:
         return None
-    return connect(address.text, timeout=TIMEOUT)
+    return connect(address.text, timeout=TIMEOUT, token=token)
 
 
 def connect_to(options: argparse.Namespace) -> VelocityDB:
@@ -86,7 +87,7 @@ def connect_to(options: argparse.Namespace) -> VelocityDB:
         raise InputError("no address given. Use --connect HOST:PORT")
     if options.data_dir is not None:
         raise InputError("--connect and --data-dir cannot be used together")
-    return connect(options.connect, tls=tls_of(options))
+    return connect(options.connect, tls=tls_of(options), token=token_of(options))
 
 
 def collection_of(db: VelocityDB, name: str) -> Collection:

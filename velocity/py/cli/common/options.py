@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os
 import textwrap
 from collections.abc import Sequence
 from typing import Any
 
+from velocity.py.api.connect import TOKEN_MAX
 from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import Settings, warn
@@ -17,6 +19,7 @@ from velocity.py.runtime.aliases import spellings
 DEFAULT_MODE = StorageMode.PERSISTENT.value
 _DURABLE_MODES = [mode.value for mode in StorageMode if mode.durable]
 HELP_WIDTH = 78
+TOKEN_VARIABLE = "VELOCITY_TOKEN"
 
 
 def add_command(
@@ -98,7 +101,7 @@ def add_files(parser: Parser, help: str) -> None:
 
 
 def add_connection(parser: Parser, help: str) -> None:
-    """Add --connect, with the given help, and a client's TLS options."""
+    """Add --connect, with the given help, and a client's credentials."""
     group = parser.add_argument_group("connection")
     group.add_argument("--connect", metavar="ADDRESS", help=help)
     add_tls(
@@ -106,6 +109,11 @@ def add_connection(parser: Parser, help: str) -> None:
         "CA certificate used to verify the server",
         "client certificate",
         "private key of the client certificate",
+    )
+    group.add_argument(
+        "--token-file",
+        metavar="FILE",
+        help=f"file that contains the access token (${TOKEN_VARIABLE} is used by default)",
     )
 
 
@@ -120,6 +128,23 @@ def tls_of(options: argparse.Namespace) -> TLSConfig | None:
     if any(files) and not all(files):
         raise InputError("--tls-ca, --tls-cert and --tls-key must be used together")
     return TLSConfig(*files) if all(files) else None
+
+
+def token_of(options: argparse.Namespace) -> str | None:
+    """Return the token in --token-file or else in the environment, without surrounding space."""
+    path = getattr(options, "token_file", None)
+    if path is None:
+        return os.environ.get(TOKEN_VARIABLE, "").strip() or None
+    try:
+        with open(path, encoding="utf-8-sig") as file:
+            token = file.read(2 * TOKEN_MAX).strip()
+    except OSError as error:
+        raise InputError(f"--token-file: cannot read {path}: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise InputError(f"--token-file: {path} must be UTF-8 text") from None
+    if not token:
+        raise InputError(f"--token-file: {path} is empty")
+    return token
 
 
 def add_mode(parser: Parser, option: str) -> None:

@@ -100,7 +100,8 @@ def _run(words: list[str], database: list[str], program: Parser, main: Main) -> 
 def _database_arguments(options: argparse.Namespace) -> list[str]:
     """Return the arguments that select the shell's database, to pass to every command."""
     arguments = []
-    for name in ("data_dir", "storage_mode", "connect", "tls_ca", "tls_cert", "tls_key"):
+    credentials = "tls_ca", "tls_cert", "tls_key", "token_file"
+    for name in ("data_dir", "storage_mode", "connect", *credentials):
         if value := getattr(options, name):
             arguments += [f"--{name.replace('_', '-')}", value]
     return arguments
