@@ -6,6 +6,7 @@ import pytest
 
 from bench import instructions
 from bench.harness.command import ROOT
+from bench.workloads.cluster import claims
 from bench.workloads.columns import frames
 from bench.workloads.documents import embedded, threads
 from bench.workloads.processes import failover, read_only, sharing_overhead
@@ -13,6 +14,7 @@ from bench.workloads.storage import backups, commits, footprint, space
 
 ARGUMENTS = {
     backups: ["--count", "1000", "--rounds", "1"],
+    claims: ["--count", "100", "--rounds", "1", "--seconds", "0.01", "--against", str(ROOT)],
     commits: ["--rounds", "1", "--seconds", "0.01"],
     embedded: ["--count", "1000", "--rounds", "1"],
     read_only: ["--count", "1000", "--rounds", "1"],

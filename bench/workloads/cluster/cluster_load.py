@@ -1,13 +1,16 @@
-"""A load generator that clusters.py starts and controls.
+"""A load generator that nodes.py starts and controls.
 
-    python -m bench.workloads.cluster.cluster_load node NAME DIRECTORY ADDRESS [JOIN]
-    python -m bench.workloads.cluster.cluster_load client ADDRESS
+    python -m bench.workloads.cluster.cluster_load node NAME CERTIFICATES DIRECTORY ADDRESS [JOIN]
+    python -m bench.workloads.cluster.cluster_load client NAME CERTIFICATES ADDRESS
     python -m bench.workloads.cluster.cluster_load alone DIRECTORY
 
-The process embeds a cluster node, connects to one, or opens a database without a cluster. Each line
-of standard input specifies an operation such as `strong.put`, the concurrency, and the duration in
-seconds. Each concurrent call has a thread, or with `strong.put.tasks` an asyncio task. The reply is
-the calls per second, and their p50 and p99 in nanoseconds. etcd/main.go does the same for etcd.
+The process embeds a cluster node, connects to one, or opens a database without a cluster.
+CERTIFICATES is a directory, or an empty string for plain TCP. Each line of standard input specifies
+an operation such as `strong.put`, the concurrency, and the duration in seconds. Each concurrent
+call has a thread, or with `strong.put.tasks` an asyncio task. The reply is the calls per second,
+their p50 and p99 in nanoseconds, and their number. etcd/main.go does the same for etcd.
+
+Claims also run on earlier releases, so they may use only the public API.
 """
 
 from __future__ import annotations
@@ -17,29 +20,40 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
 from typing import Any
 
 import velocity
-from bench.harness.data import document, document_id, pairs
-from bench.harness.timing import percentile, run_threads
-from velocity import ClusterConfig, Config, VelocityDB
-from velocity.py.aio.database import AsyncVelocityDB
-from velocity.py.runtime.runner import Runner
+from bench.harness.data import age_of, document, document_id, pairs
+from bench.harness.timing import WrongAnswerError, percentile, run_threads
+from velocity import ClusterConfig, Config, TLSConfig, VelocityDB
 
 COUNT = 10_000
 IDS = [document_id(n) for n in range(COUNT)]
+AGES = [age_of(n) for n in range(COUNT)]
 DOCUMENTS = [document(n) for n in range(COUNT)]
+WAITING, ORDER = {"state": "waiting"}, ["priority"]  # of claims
+TIMEOUT_S = 30
 
 
-def opened(kind: str, *where: str) -> Any:
-    if kind == "client":
-        return velocity.connect(*where)
+def tls_of(name: str, certificates: str) -> TLSConfig | None:
+    files = (f"{certificates}/{file}" for file in ("ca.pem", f"{name}.pem", f"{name}.key"))
+    return TLSConfig(*files) if certificates else None
+
+
+def opened(kind: str, *arguments: str) -> Any:
     if kind == "alone":
-        return velocity.open(where[0], storage_mode="persistent")
-    name, directory, address, *join = where
-    cluster = ClusterConfig(name, address, join=join[0] if join else None)
-    return VelocityDB(Config(directory, storage_mode="persistent", cluster=cluster))
+        return velocity.open(arguments[0], storage_mode="persistent")
+    name, certificates, *where = arguments
+    tls = tls_of(name, certificates)
+    if kind == "client":
+        return velocity.connect(*where, tls=tls, timeout=TIMEOUT_S)
+    directory, address, *join = where
+    cluster = ClusterConfig(name, address, join=join[0] if join else None, tls=tls)
+    return VelocityDB(
+        Config(directory, storage_mode="persistent", cluster=cluster, timeout=TIMEOUT_S)
+    )
 
 
 def fill(db: Any, name: str, level: str, count: int) -> None:
@@ -51,8 +65,13 @@ def fill(db: Any, name: str, level: str, count: int) -> None:
 def call_of(db: Any, operation: str) -> Callable[[int], object]:
     level, verb = operation.split(".")
     collection = db.create_collection(level, consistency=level, if_not_exists=True)
+
+    def get(n: int) -> None:
+        if collection[IDS[n % COUNT]]["age"] != AGES[n % COUNT]:
+            raise WrongAnswerError(f"{operation}: wrong document")
+
     if verb == "get":
-        return lambda n: collection[IDS[n % COUNT]]["age"]
+        return get
     if verb == "insert":
         return lambda n: collection.insert(f"new{n}", DOCUMENTS[n % COUNT])
     return lambda n: collection.put(IDS[n % COUNT], DOCUMENTS[n % COUNT])
@@ -73,11 +92,30 @@ def load(call: Callable[[int], object], concurrency: int, seconds: float) -> tup
         mine.append(now)
         moments.append(mine)
 
-    return figures(run_threads(loop, concurrency), moments)
+    took = run_threads(loop, concurrency)
+    if len(moments) < concurrency:
+        raise WrongAnswerError("a call failed; its error is above")
+    return figures(took, moments)
+
+
+def claim(jobs: Any, name: str, concurrency: int, seconds: float) -> list[str]:
+    """Claim jobs until the time is up or none is waiting, and return their ids."""
+    change, end = {"$set": {"state": "running", "executor": name}}, time.monotonic() + seconds
+
+    def loop(_: int) -> list[str]:
+        mine = []
+        while not mine or time.monotonic() < end:
+            if (job := jobs.find_one_and_update(WAITING, change, ORDER)) is None:
+                break
+            mine.append(job.id)
+        return mine
+
+    with ThreadPoolExecutor(concurrency) as threads:
+        return [id for mine in threads.map(loop, range(concurrency)) for id in mine]
 
 
 async def load_of_tasks(
-    db: AsyncVelocityDB, operation: str, concurrency: int, seconds: float
+    db: Any, operation: str, concurrency: int, seconds: float
 ) -> tuple[float, ...]:
     level, verb, _ = operation.split(".")
     collection, clock = db[level], time.perf_counter_ns
@@ -88,10 +126,10 @@ async def load_of_tasks(
         mine = []
         while (now := clock()) < end:
             mine.append(now)
-            if verb == "get":
-                assert (await collection.get(IDS[at % COUNT]) or {})["age"]
-            else:
+            if verb == "put":
                 await collection.put(IDS[at % COUNT], DOCUMENTS[at % COUNT])
+            elif (await collection.get(IDS[at % COUNT]))["age"] != AGES[at % COUNT]:
+                raise WrongAnswerError(f"{operation}: wrong document")
             at += concurrency
         return [*mine, now]
 
@@ -102,7 +140,15 @@ async def load_of_tasks(
 def figures(took: float, moments: list[list[int]]) -> tuple[float, ...]:
     """*moments* has, per thread or task, the start of each call and the end of the last."""
     times = [after - before for mine in moments for before, after in pairwise(mine)]
-    return len(times) / took, percentile(times, 0.5), percentile(times, 0.99)
+    return len(times) / took, percentile(times, 0.5), percentile(times, 0.99), len(times)
+
+
+def for_tasks(db: VelocityDB) -> Any:
+    """Wrap an open database for asyncio. Earlier releases lack these internal modules."""
+    from velocity.py.aio.database import AsyncVelocityDB
+    from velocity.py.runtime.runner import Runner
+
+    return AsyncVelocityDB(db, Runner())
 
 
 def compute(ended: threading.Event) -> None:
@@ -113,18 +159,26 @@ def compute(ended: threading.Event) -> None:
 def main() -> None:
     idle = threading.Event()
     with opened(*sys.argv[1:]) as db:
-        awaited = AsyncVelocityDB(db, Runner())
+        awaited = None
         print("ready", flush=True)
         for line in sys.stdin:
             operation, *rest = line.split()
             if operation == "fill":
                 fill(db, rest[0], rest[1], int(rest[2]))
                 print("filled", flush=True)
+            elif operation == "cpu":
+                print(time.process_time_ns(), flush=True)
+            elif operation == "claim":
+                jobs, name, concurrency, seconds = rest
+                print(
+                    "claimed", *claim(db[jobs], name, int(concurrency), float(seconds)), flush=True
+                )
             elif operation == "busy":
                 threading.Thread(target=compute, args=(idle,), daemon=True).start()
             elif operation == "idle":
                 idle.set()
             elif operation.endswith(".tasks"):
+                awaited = for_tasks(db) if awaited is None else awaited
                 print(
                     *asyncio.run(load_of_tasks(awaited, operation, int(rest[0]), float(rest[1]))),
                     flush=True,

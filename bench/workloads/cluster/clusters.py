@@ -3,8 +3,9 @@
     python -m bench.workloads.cluster.clusters [--count N] [--rounds N] [--seconds S] [--kills N]
 
 Both clusters sync a write before they acknowledge it, so the data directory must be on a real disk.
-Each has a client in a separate process, connected to the leader over TCP. VelocityDB is also called
-from the leader's own process. etcd is included if it is installed, along with Go for its client.
+Both use mutual TLS between nodes and for a client, which runs in a separate process. VelocityDB is
+also called from a node's own process. Calls go to the leader unless a row names a follower. etcd is
+included if it is installed, along with Go for its client.
 """
 
 import threading
@@ -18,32 +19,23 @@ from typing import Any
 
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id
-from bench.harness.tables import VELOCITY, latency_cell, table, throughput_cell
+from bench.harness.tables import VELOCITY, table
 from bench.harness.timing import percentile, ratio
+from bench.workloads.cluster import calls, claims
+from bench.workloads.cluster.calls import Rounds
 from bench.workloads.cluster.cluster_load import COUNT, IDS
 from bench.workloads.cluster.nodes import (
-    P50,
     RATE,
     Nodes,
     Process,
     has_etcd,
+    issue_certificates,
     start_etcd,
     start_generator,
     wait_for,
 )
 
-CONCURRENCY = 256
 BLOCK_S = 0.02
-EMBEDDED, CLIENT, ETCD = "VelocityDB, in the leader", "VelocityDB, TCP client", "etcd, TCP client"
-
-# By title: the operation, the concurrency, and the figure to report.
-WORKLOADS = {
-    f"Writes/s, {CONCURRENCY} threads": ("put", CONCURRENCY, RATE),
-    f"Writes/s, {CONCURRENCY} asyncio tasks": ("put.tasks", CONCURRENCY, RATE),
-    "Write p50 in µs, one thread": ("put", 1, P50),
-    f"Reads/s, {CONCURRENCY} threads": ("get", CONCURRENCY, RATE),
-    "Reads/s, one thread": ("get", 1, RATE),
-}
 
 Row = list[str]  # a scenario and its result
 
@@ -51,7 +43,9 @@ Row = list[str]  # a scenario and its result
 @dataclass
 class Results:
     rounds: int
-    strong: dict[str, dict[str, list[float]]]  # one figure per round, by workload and caller
+    calls: Rounds
+    claims: Rounds
+    cpu: Rounds
     scenarios: list[Row]
     details: list[Row]
 
@@ -73,22 +67,6 @@ def in_background(step: Callable[[], object]) -> Iterator[None]:
     finally:
         stopped.set()
         thread.join()
-
-
-def strong_calls(
-    callers: dict[str, Process], rounds: int, seconds: float
-) -> dict[str, dict[str, list[float]]]:
-    results: dict[str, dict[str, list[float]]] = {}
-    for title, (operation, concurrency, figure) in WORKLOADS.items():
-        progress(f"cluster: {title}")
-        results[title] = {name: [] for name in callers}
-        for number in range(rounds + 1):
-            for name, caller in callers.items():
-                call = operation.removesuffix(".tasks") if name == ETCD else f"strong.{operation}"
-                value = caller.measure(figure, call, concurrency, seconds)
-                if number:  # the first round is a warm-up
-                    results[title][name].append(value)
-    return results
 
 
 def replication_delay(nodes: Nodes, writer: str) -> float:
@@ -215,40 +193,42 @@ def failover(nodes: Nodes, kills: int) -> Iterator[Row]:
     yield ["`quorum` reads during failover", f"p99 {percentile(reads, 0.99) / 1e6:.1f} ms"]
 
 
+def filled_nodes(folder: Path, stack: ExitStack, certificates: str = "") -> Nodes:
+    nodes = Nodes(folder, stack, certificates)
+    leader = nodes.processes[nodes.leader()]
+    for level in ("strong", "quorum"):
+        leader.fill(level, level, COUNT)
+    return nodes
+
+
 def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | None) -> Results:
     with temporary_directory(parent) as folder, ExitStack() as stack:
-        nodes = Nodes(folder, stack)
-        leader = nodes.leader()
-        for level in ("strong", "quorum"):
-            nodes.processes[leader].fill(level, level, COUNT)
-        with ExitStack() as clients:
-            callers = {
-                EMBEDDED: nodes.processes[leader],
-                CLIENT: start_generator(clients, "client", nodes.addresses[leader]),
-            }
-            if has_etcd():
-                callers[ETCD] = start_etcd(folder, clients)
-            strong = strong_calls(callers, rounds, seconds)
+        certificates = issue_certificates(folder)
+        nodes = filled_nodes(folder / "tls", stack, certificates)
+        with ExitStack() as others:
+            etcd = start_etcd(folder, others, certificates) if has_etcd() else None
+            compared = calls.compare_with_etcd(nodes, etcd, rounds, seconds)
+            claimed = claims.measure({calls.EMBEDDED: nodes}, etcd, rounds, seconds)
+        with ExitStack() as others:
+            both = {calls.TLS: nodes, calls.PLAIN: filled_nodes(folder / "plain", others)}
+            cpu = calls.cpu_per_write(both, rounds, seconds)
         alone = start_generator(stack, "alone", str(folder / "alone"))
         details = [*local_calls(nodes, alone, rounds, seconds)]
         details.append(eventual_bursts(nodes, rounds, seconds))
         scenarios = [*eventual_throughput(nodes, seconds)]
         details.append(busy_leader(nodes, seconds))
         scenarios += [joining(nodes, count), *failover(nodes, kills)]
-    return Results(rounds, strong, scenarios, details)
+    return Results(rounds, compared, claimed, cpu, scenarios, details)
 
 
 def cluster_tables(results: Results) -> str:
-    rows = []
-    for title, callers in results.strong.items():
-        cell = latency_cell if WORKLOADS[title][2] == P50 else throughput_cell
-        cells = (cell(each, callers[CLIENT] if n == ETCD else None) for n, each in callers.items())
-        rows.append([title, *cells])
     return "\n\n".join(
         [
-            f"**`strong` collections** (`persistent`, {COUNT:,} documents, {results.rounds} "
-            "rounds; speedups are those of the TCP client)",
-            table(["Workload", *next(iter(results.strong.values()))], rows),
+            f"**Three nodes with mutual TLS** (`persistent`, {COUNT:,} documents, {results.rounds} "
+            "rounds; speedups are those of the embedded node and of the client)",
+            calls.calls_table(results.calls),
+            claims.claims_table(results.claims),
+            calls.cpu_table(results.cpu),
             table(["Scenario", VELOCITY], results.scenarios),
         ]
     )

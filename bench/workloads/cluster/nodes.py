@@ -1,4 +1,4 @@
-"""Starts the clusters and the load generators. All nodes use plain TCP on the loopback address."""
+"""Starts the clusters and the load generators. All nodes are on the loopback address."""
 
 import shutil
 import subprocess
@@ -12,9 +12,22 @@ from typing import Any
 import velocity
 from bench.harness.command import ROOT
 from bench.harness.network import free_ports
+from bench.workloads.cluster.cluster_load import TIMEOUT_S as CALL_TIMEOUT_S
+from bench.workloads.cluster.cluster_load import tls_of
+from velocity.py.cli.admin.certificates import make_certificates
 
-RATE, P50, P99 = range(3)  # positions in a load generator's reply
+RATE, P50, P99, CALLS = range(4)  # positions in a load generator's reply
 TIMEOUT_S = 120
+HOST = "127.0.0.1"
+
+# Runs cluster_load.py with the `velocity` package in the directory of its first argument.
+GENERATOR = """
+import runpy, sys
+sys.path.insert(0, sys.argv.pop(1))
+import velocity
+del sys.path[0]
+runpy.run_module("bench.workloads.cluster.cluster_load", run_name="__main__")
+"""
 
 
 def wait_for(condition: Callable[[], Any], subject: str) -> Any:
@@ -44,9 +57,17 @@ class Process:
             raise RuntimeError(f"{self._process.args[0]} exited with status {self._process.wait()}")
         return words
 
-    def measure(self, figure: int, operation: str, concurrency: int, seconds: float) -> float:
+    def run(self, operation: str, concurrency: int, seconds: float) -> list[float]:
         self.send(operation, concurrency, seconds)
-        return float(self.receive()[figure])
+        return [*map(float, self.receive())]
+
+    def measure(self, figure: int, operation: str, concurrency: int, seconds: float) -> float:
+        return self.run(operation, concurrency, seconds)[figure]
+
+    def cpu_ns(self) -> int:
+        """Return the CPU time of all threads so far."""
+        self.send("cpu")
+        return int(self.receive()[0])
 
     def fill(self, collection: str, level: str, count: int) -> None:
         """Create a collection of *count* documents."""
@@ -58,19 +79,29 @@ class Process:
             process.kill()
 
 
-def start_generator(stack: ExitStack, *arguments: str) -> Process:
-    """Start cluster_load.py and wait until it is ready."""
-    module = "bench.workloads.cluster.cluster_load"
-    process = Process(stack, sys.executable, "-m", module, *arguments)
+def start_generator(stack: ExitStack, *arguments: str, library: Path = ROOT) -> Process:
+    """Start cluster_load.py with the package in *library*, and wait until it is ready."""
+    process = Process(stack, sys.executable, "-c", GENERATOR, str(library), *arguments)
     process.receive()
     return process
 
 
-class Nodes:
-    """A VelocityDB cluster of three nodes."""
+def issue_certificates(folder: Path) -> str:
+    """Create the certificates of all nodes and clients, and return their directory."""
+    names = ("n1", "n2", "n3", "n4", "etcd", "client")
+    make_certificates(str(folder / "certificates"), {name: [HOST] for name in names})
+    return str(folder / "certificates")
 
-    def __init__(self, folder: Path, stack: ExitStack) -> None:
+
+class Nodes:
+    """A VelocityDB cluster of three voters. Without *certificates*, it uses plain TCP."""
+
+    def __init__(
+        self, folder: Path, stack: ExitStack, certificates: str = "", library: Path = ROOT
+    ) -> None:
         self._folder, self._stack = folder, stack
+        self._certificates, self.library = certificates, library
+        self._clients: dict[str, Process] = {}
         self.addresses: dict[str, str] = {}
         self.processes: dict[str, Process] = {}
         for name in ("n1", "n2", "n3"):
@@ -79,20 +110,30 @@ class Nodes:
     def start(self, name: str) -> None:
         """Start or restart a node. A new node joins the cluster."""
         members = [self.addresses[each] for each in self.processes]
-        address = self.addresses.setdefault(name, f"127.0.0.1:{free_ports(1)[0]}")
+        address = self.addresses.setdefault(name, f"{HOST}:{free_ports(1)[0]}")
+        arguments = name, self._certificates, str(self._folder / name), address, *members[:1]
         self.processes[name] = start_generator(
-            self._stack, "node", name, str(self._folder / name), address, *members[:1]
+            self._stack, "node", *arguments, library=self.library
         )
+
+    def client(self, name: str) -> Process:
+        """Return a load generator in a separate process that is connected to a node."""
+        if name not in self._clients:
+            arguments = "client", self._certificates, self.addresses[name]
+            self._clients[name] = start_generator(self._stack, "client", *arguments)
+        return self._clients[name]
 
     def connect(self, *names: str) -> Any:
         addresses = (self.addresses[name] for name in names or self.processes)
-        return velocity.connect(*addresses, timeout=30)
+        tls = tls_of("client", self._certificates)
+        return velocity.connect(*addresses, tls=tls, timeout=CALL_TIMEOUT_S)
 
     def leader(self) -> str:
-        """Wait until all running nodes are alive and one is the leader, and return its name."""
+        """Wait until all running nodes are live voters and one leads, and return its name."""
 
         def leaders() -> list[str]:
-            alive = [each for each in db.cluster.members() if each.state == "alive"]
+            members = db.cluster.members()
+            alive = [each for each in members if each.state == "alive" and each.role != "learner"]
             complete = len(alive) == len(self.processes)
             return [each.node_id for each in alive if complete and each.role == "leader"]
 
@@ -104,12 +145,16 @@ def has_etcd() -> bool:
     return all(map(shutil.which, ("etcd", "go")))
 
 
-def start_etcd(folder: Path, stack: ExitStack) -> Process:
-    """Start an etcd cluster of three nodes, and return its load generator."""
+def start_etcd(folder: Path, stack: ExitStack, certificates: str) -> Process:
+    """Start an etcd cluster of three nodes with mutual TLS, and return its load generator."""
     program = ROOT / "build" / "etcd-load"
     source = Path(__file__).with_name("etcd")
     subprocess.run(["go", "build", "-o", program, "."], cwd=source, check=True)
-    urls = [f"http://127.0.0.1:{port}" for port in free_ports(6)]
+    urls = [f"https://{HOST}:{port}" for port in free_ports(6)]
+    files = {"trusted-ca-file": "ca.pem", "cert-file": "etcd.pem", "key-file": "etcd.key"}
+    tls = ["--client-cert-auth", "--peer-client-cert-auth"]
+    for prefix in ("--", "--peer-"):
+        tls += [f"{prefix}{flag}={certificates}/{file}" for flag, file in files.items()]
     peers, clients = dict(zip(("e1", "e2", "e3"), urls)), urls[3:]
     members = ",".join(f"{name}={url}" for name, url in peers.items())
     for (name, peer), client in zip(peers.items(), clients):
@@ -119,7 +164,8 @@ def start_etcd(folder: Path, stack: ExitStack) -> Process:
             *("--logger", "zap", "--log-level", "error", "--initial-cluster", members),
             *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
             *("--listen-client-urls", client, "--advertise-client-urls", client),
+            *tls,
         )
-    generator = Process(stack, str(program), ",".join(clients))
+    generator = Process(stack, str(program), ",".join(clients), certificates)
     generator.receive()
     return generator

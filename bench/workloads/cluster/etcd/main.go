@@ -1,10 +1,13 @@
-// A load generator for etcd that ../nodes.py starts. Each line of standard input specifies an
-// operation, the concurrency, and the duration in seconds. The reply is the calls per second, and
-// their p50 and p99 in nanoseconds.
+// A load generator for etcd that ../nodes.py starts, with the members' URLs and the directory of the
+// certificates. Each line of standard input specifies an operation (put, get, get.follower or claim),
+// the concurrency, and the duration in seconds. The reply is the calls per second, their p50 and p99
+// in nanoseconds, and their number.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"slices"
@@ -17,58 +20,100 @@ import (
 
 const keys = 10_000
 
-var value = strings.Repeat("v", 100)
+var (
+	value = strings.Repeat("v", 100)
+	ctx   = context.Background()
+)
 
-func key(n int) string { return fmt.Sprintf("u%d", n%keys) }
+func key(prefix string, n int) string { return fmt.Sprintf("%s%05d", prefix, n%keys) }
 
-func call(client *clientv3.Client, operation string, n int) error {
-	if operation == "put" {
-		_, err := client.Put(context.Background(), key(n), value)
-		return err
-	}
-	_, err := client.Get(context.Background(), key(n))
-	return err
-}
-
-func check(err error) {
+func must[T any](result T, err error) T {
 	if err != nil {
 		panic(err)
 	}
+	return result
 }
 
-func connect(endpoints ...string) *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 30 * time.Second})
-	check(err)
-	return client
+func connect(endpoint, certificates string) *clientv3.Client {
+	authority := x509.NewCertPool()
+	authority.AppendCertsFromPEM(must(os.ReadFile(certificates + "/ca.pem")))
+	own := must(tls.LoadX509KeyPair(certificates+"/client.pem", certificates+"/client.key"))
+	return must(clientv3.New(clientv3.Config{
+		Endpoints:   []string{endpoint},
+		DialTimeout: 30 * time.Second,
+		TLS:         &tls.Config{RootCAs: authority, Certificates: []tls.Certificate{own}},
+	}))
 }
 
-// load writes all keys and returns the leader's endpoint. The timed calls go to the leader, as those
-// of VelocityDB's client do.
-func load(endpoints []string) string {
-	client := connect(endpoints...)
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+// fill writes the first count keys with a prefix.
+func fill(client *clientv3.Client, prefix string, count int) {
+	limited, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	for start := 0; start < keys; start += 100 {
+	for start := 0; start < count; start += 100 {
 		var puts []clientv3.Op
-		for n := start; n < start+100; n++ {
-			puts = append(puts, clientv3.OpPut(key(n), value))
+		for n := start; n < min(start+100, count); n++ {
+			puts = append(puts, clientv3.OpPut(key(prefix, n), value))
 		}
-		_, err := client.Txn(ctx).Then(puts...).Commit()
-		check(err)
+		must(client.Txn(limited).Then(puts...).Commit())
 	}
-	for _, endpoint := range endpoints {
-		status, err := client.Status(ctx, endpoint)
-		check(err)
-		if status.Leader == status.Header.MemberId {
-			return endpoint
+}
+
+// member returns the client of the leader, or of a follower.
+func member(clients []*clientv3.Client, leader bool) *clientv3.Client {
+	for _, client := range clients {
+		status := must(client.Status(ctx, client.Endpoints()[0]))
+		if (status.Leader == status.Header.MemberId) == leader {
+			return client
 		}
 	}
 	panic("etcd has no leader")
 }
 
+// claim moves the first waiting job to the running ones, and retries if another call was faster.
+// The keys are the order of the queue, so there are no ties.
+func claim(client *clientv3.Client) {
+	for {
+		first := must(client.Get(ctx, "waiting/", clientv3.WithPrefix(), clientv3.WithLimit(1))).Kvs[0]
+		name := string(first.Key)
+		unchanged := clientv3.Compare(clientv3.ModRevision(name), "=", first.ModRevision)
+		move := []clientv3.Op{clientv3.OpDelete(name), clientv3.OpPut("running/"+name, value)}
+		if must(client.Txn(ctx).If(unchanged).Then(move...).Commit()).Succeeded {
+			return
+		}
+	}
+}
+
+// requeue verifies that each claim took another job, and returns the jobs to the queue.
+func requeue(client *clientv3.Client, claims int) {
+	if must(client.Delete(ctx, "running/", clientv3.WithPrefix())).Deleted != int64(claims) {
+		panic("a job was claimed twice")
+	}
+	fill(client, "waiting/", claims)
+}
+
+// callOf returns the function that makes the nth call of an operation.
+func callOf(clients []*clientv3.Client, operation string) func(n int) {
+	client := member(clients, operation != "get.follower")
+	switch operation {
+	case "put":
+		return func(n int) { must(client.Put(ctx, key("u", n), value)) }
+	case "claim":
+		return func(n int) { claim(clients[n%len(clients)]) }
+	}
+	return func(n int) {
+		if string(must(client.Get(ctx, key("u", n))).Kvs[0].Value) != value {
+			panic("wrong value")
+		}
+	}
+}
+
 func main() {
-	client := connect(load(strings.Split(os.Args[1], ",")))
+	var clients []*clientv3.Client
+	for _, endpoint := range strings.Split(os.Args[1], ",") {
+		clients = append(clients, connect(endpoint, os.Args[2]))
+	}
+	fill(clients[0], "u", keys)
+	fill(clients[0], "waiting/", keys)
 	fmt.Println("ready")
 	var operation string
 	var concurrency int
@@ -77,15 +122,16 @@ func main() {
 		if _, err := fmt.Scanln(&operation, &concurrency, &seconds); err != nil {
 			return
 		}
+		call := callOf(clients, operation)
 		times := make([][]time.Duration, concurrency)
 		var group sync.WaitGroup
 		begun := time.Now()
 		end := begun.Add(time.Duration(seconds * float64(time.Second)))
 		for at := range concurrency {
 			group.Go(func() {
-				for n := at; time.Now().Before(end); n += concurrency {
+				for n := at; n == 0 || time.Now().Before(end); n += concurrency {
 					start := time.Now()
-					check(call(client, operation, n))
+					call(n)
 					times[at] = append(times[at], time.Since(start))
 				}
 			})
@@ -93,8 +139,11 @@ func main() {
 		group.Wait()
 		took := time.Since(begun).Seconds()
 		all := slices.Concat(times...)
+		if operation == "claim" {
+			requeue(clients[0], len(all))
+		}
 		slices.Sort(all)
 		at := func(share float64) int64 { return all[int(share*float64(len(all)))].Nanoseconds() }
-		fmt.Println(float64(len(all))/took, at(0.5), at(0.99))
+		fmt.Println(float64(len(all))/took, at(0.5), at(0.99), len(all))
 	}
 }
