@@ -78,6 +78,7 @@ from velocity.py.backup.create import BackupReport
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
 from velocity.py.backup.verify import verify
+from velocity.py.config.access import Grant
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
@@ -129,6 +130,7 @@ __all__ = [
     "DuplicateKeyError",
     "Field",
     "FieldType",
+    "Grant",
     "Health",
     "HistoryLostError",
     "IndexInfo",

@@ -116,7 +116,7 @@ def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
                 written = threads.submit(jobs.put, "a", {})
                 eventually(one._backend.node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
-                join(one._backend.server._thread)
+                join(one._backend.server._acceptor.thread)
             assert written.result(DEADLINE) == 1
             stopped.result(DEADLINE)
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
+import ssl
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -13,8 +15,10 @@ from urllib.request import urlopen
 import pytest
 
 import velocity
+from support.access import issue_certificates
 from support.processes.programs import Program
 from support.waiting import DEADLINE
+from velocity.py.cli import main
 
 
 @contextmanager
@@ -202,3 +206,41 @@ sys.exit(main(sys.argv[1:]))
             assert db.list_collections() == []
         process.terminate()
     assert process.returncode == 0
+
+
+def test_a_generated_token_works_with_its_printed_grant(tmp_path, capsys):
+    assert main(["token", "read-write", "-c", "jobs", "-c", 'ü"\\']) == 0
+    first, grant = capsys.readouterr().out.split("\n\n")
+    token = first.removeprefix("token: ")
+    assert token not in grant
+    (tmp_path / "server.toml").write_text(grant, encoding="utf-8")
+    assert velocity.Config.from_file(tmp_path / "server.toml").access[0].collections[1] == 'ü"\\'
+    arguments = "-d", "data", "--config", "server.toml", "--listen", "127.0.0.1:0"
+    with serving(*arguments, cwd=tmp_path) as (_, (_, address)):
+        with pytest.raises(velocity.PermissionDeniedError, match="requires a token"):
+            velocity.connect(address, timeout=DEADLINE)
+        with velocity.connect(address, token=token, timeout=DEADLINE) as client:
+            assert client.create_collection("jobs").put("a", {}) == 1
+            with pytest.raises(velocity.PermissionDeniedError):
+                client.create_collection("users")
+
+
+def test_sighup_reloads_the_certificates(tmp_path):
+    old, new = (issue_certificates(tmp_path / each, "server")["server"] for each in ("old", "new"))
+    flags = "--tls-ca", old.ca, "--tls-cert", old.cert, "--tls-key", old.key
+    addresses = "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"
+    with serving("-d", "data", *flags, *addresses, cwd=tmp_path) as (process, (_, address, url)):
+        assert "data is stored" in process.stderr.readline()
+        old.key.write_text("invalid")
+        process.send_signal(signal.SIGHUP)
+        assert "cannot reload the TLS certificates" in process.stderr.readline()
+        assert "web UI: the previous certificate stays in use" in process.stderr.readline()
+        shutil.copytree(tmp_path / "new", tmp_path / "old", dirs_exist_ok=True)
+        process.send_signal(signal.SIGHUP)
+        with velocity.connect(address, tls=new, timeout=DEADLINE) as client:
+            assert client.list_collections() == []
+        with urlopen(
+            url, timeout=DEADLINE, context=ssl.create_default_context(cafile=new.ca)
+        ) as page:
+            assert page.status == 200
+        assert terminate(process)[0] == 0

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.config.access import Grant
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, Config
 from velocity.py.records.enums import Consistency, StorageMode
@@ -34,6 +35,7 @@ def open(
     default: Callable[[Any], Any] | None = None,
     tracing: bool = False,
     slow_query: float | None = None,
+    access: Sequence[Grant | Mapping[str, Any]] | None = None,
     **unknown: NoReturn,
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
@@ -49,8 +51,7 @@ def open(
             `read_only`, in MiB (100 by default) or as a string such as `"2GiB"`.
         max_memory: The memory limit in the `memory-only` and `memory-first` modes, in bytes or as
             a string such as `"64MB"`. A write that would exceed it raises `MemoryLimitError`.
-        evict: At `max_memory`, evict the least used documents instead of rejecting writes.
-            Requires an in-memory database.
+        evict: In an in-memory database, evict the least used documents at `max_memory`.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.
         flush_interval: Seconds of writes that a crash can lose, in `memory-first` and `hybrid`.
         replication_factor: The number of replicas in a cluster.
@@ -63,8 +64,8 @@ def open(
         timeout: Seconds that a call waits for another process, with `share` or in a cluster.
         default: A function that converts unsupported values to supported ones, as in `json.dumps`.
         tracing: Emit an OpenTelemetry span for each call.
-        slow_query: Log queries that take at least this many seconds, and keep them for
-            `slow_queries`. None disables the slow query log.
+        slow_query: Log queries that take at least this many seconds. See `slow_queries`.
+        access: The roles of the clients of a server or a node. None allows them everything.
         **unknown: Not accepted. Any other keyword raises `ConfigError`.
 
     Returns:
@@ -103,6 +104,7 @@ def open(
         default=default,
         tracing=tracing,
         slow_query=slow_query,
+        access=access,
         **unknown,
     )
     return VelocityDB(config)

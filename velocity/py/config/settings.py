@@ -10,7 +10,7 @@ import codecs
 import math
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from enum import Enum
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean, suggest_or_list
+from velocity.py.config.access import Grant, access_setting, may_be_node
 from velocity.py.config.sizes import size_of
 from velocity.py.records.enums import Consistency, StorageMode, choices
 
@@ -51,6 +52,20 @@ def _cluster(cluster: Any) -> ClusterConfig:
     from velocity.py.config.cluster import cluster_setting  # imports this module
 
     return cluster_setting(cluster)
+
+
+def _check_node_grants(grants: Sequence[Grant], cluster: ClusterConfig) -> None:
+    """Nodes accept each other by their certificates, so that a client cannot pose as one."""
+    if cluster.tls is None:
+        raise ConfigError(
+            "access on a cluster node requires TLS, because nodes authenticate each other by their "
+            "certificates. Create them with `velocity cluster init-certs`"
+        )
+    if missing := [name for name in cluster.names if not may_be_node(grants, [name])]:
+        raise ConfigError(
+            "access must grant the role 'admin' on the entire database to the certificate of each "
+            f"node. Add a grant with role = 'admin' and certificates = {missing}"
+        )
 
 
 def _enum(kind: type[_E], name: str, value: object) -> _E:
@@ -213,6 +228,11 @@ class Config:
         tracing: Emit OpenTelemetry spans for calls. Requires the `tracing` extra. Default: `False`.
         slow_query: Threshold in seconds. Queries that take at least this long are logged and
             returned by `VelocityDB.slow_queries`. Default: `None`, disabled.
+        access: The roles of clients, as a list of `Grant` objects or of dicts of their arguments.
+            A server or cluster node then rejects all other clients. A cluster must use TLS, and
+            grant `admin` to the certificates of its nodes. Processes that open the data directory
+            are not restricted, including those with `share=True`. Default: `None`, so every client
+            may do everything.
         **unknown: Any other keyword raises `ConfigError`.
 
     Raises:
@@ -239,6 +259,7 @@ class Config:
     evict: bool
     tracing: bool
     slow_query: float | None
+    access: tuple[Grant, ...] | None
 
     def __init__(
         self,
@@ -263,6 +284,7 @@ class Config:
         default: Callable[[Any], Any] | None = None,
         tracing: bool = False,
         slow_query: float | None = None,
+        access: Sequence[Grant | Mapping[str, Any]] | None = None,
         **unknown: NoReturn,
     ) -> None:
         if unknown:
@@ -310,10 +332,13 @@ class Config:
             "default": default,
             "tracing": flag_setting("tracing", tracing),
             "slow_query": None if slow_query is None else seconds_setting("slow_query", slow_query),
+            "access": None if access is None else access_setting(access),
         }
         for name, value in settings.items():
             object.__setattr__(self, name, value)
         self._check_combinations()
+        if self.access is not None and self.cluster is not None:
+            _check_node_grants(self.access, self.cluster)
 
     def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""

@@ -76,9 +76,9 @@ class ClientConnection(Channel):
     def defer_reply(self) -> bool:
         """Leave a request's reply to another thread.
 
-        Returns False with TLS, or if too many replies are deferred.
+        Returns False if too many replies are deferred.
         """
-        if not self.plain or self._deferred - self._sent >= DEFERRED_MAX:
+        if self._deferred - self._sent >= DEFERRED_MAX:
             return False
         self._deferred += 1
         return True

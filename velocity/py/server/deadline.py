@@ -16,10 +16,7 @@ _client = _Client()
 
 
 def serve_client(timeout: float | None) -> float:
-    """Dedicate this thread to a client with this timeout. Return the bound on each wait.
-
-    A timeout of 0 means that the client tries to connect only once, so it bounds no wait.
-    """
+    """Dedicate this thread to a client with this timeout. Return the bound on each wait."""
     _client.timeout = timeout - min(timeout * REPLY_SHARE, REPLY_MAX) if timeout else math.inf
     return _client.timeout
 

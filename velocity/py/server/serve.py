@@ -21,8 +21,8 @@ def serve(
     """Serve an open database to other processes, which connect with `velocity.connect`.
 
     The server runs in background threads, so this function returns as soon as it is listening.
-    Every client that can connect may read and write all data. A Unix socket gets the owner and the
-    permissions of its directory.
+    Every client that can connect may read and write all data, unless the database has the `access`
+    setting. A Unix socket gets the owner and the permissions of its directory.
 
     Args:
         db: An embedded database that this process owns. Closing it also closes the server.

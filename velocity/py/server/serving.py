@@ -7,20 +7,21 @@ other calls run here, on a pool of threads that grows and shrinks with the load.
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 from collections.abc import Callable, Sequence
 from types import TracebackType
 
 from velocity._core.engine import FastPathHandler, Request, SocketServer
-from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.errors import PermissionDeniedError, UnavailableError, VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import embedded_backend
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, native_lock
-from velocity.py.server.dispatch import answer, answer_documents
+from velocity.py.server.guard import Guard
+from velocity.py.server.permissions import UNRESTRICTED, authenticate
+from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
@@ -30,8 +31,6 @@ from velocity.py.wire.errors import OUTCOME_TEXT, error_data
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
 from velocity.py.wire.handshake import STOP_NOTICE, check_hello
 from velocity.py.wire.values import encoded
-
-logger = logging.getLogger("velocity")
 
 ENDED = 0  # the request kind that reports a closed connection
 THREADS_MAX = 256  # concurrent calls
@@ -67,15 +66,18 @@ class Server:
         stall_timeout: float = STALL_TIMEOUT,
         marks: memoryview | None = None,
     ) -> None:
-        """`marks` is the memory in which the core keeps each connection's request mark."""
+        """`marks` is the memory in which the core keeps each connection's request mark. It is given
+        for the processes that share a directory. They can open its files, so no grant applies.
+        """
         self._db, backend = db, embedded_backend(db)
         self._registry = backend.admin.servers  # closing the database closes these
-        self._marked = marks is not None
+        self._shared = marks is not None
         self._pid = os.getpid()
         self._listeners: list[Listener] = []
         self._threaded: list[ThreadServer] = []
         self._threads: dict[Wait, BackgroundThread] = {}
-        self._sessions: dict[int, Session] = {}  # by connection
+        self._sessions: dict[int, tuple[Session, Guard]] = {}  # by connection
+        self._rejections = RejectionLog()
         self._lock = native_lock()  # guards _threads
         self._handler = FastPathHandler(backend.engine)
         sockets = []
@@ -144,7 +146,7 @@ class Server:
         self._registry.remove(self)
         self._close_listeners()
         self._core.stop()
-        for session in list(self._sessions.values()):
+        for session, _ in list(self._sessions.values()):
             session.close()  # ends blocked calls
         self._core.join()
         with self._lock:
@@ -172,18 +174,25 @@ class Server:
         while (request := self._core.take(control=True)) is not None:
             if request.kind == HELLO:
                 request.answer(*self._handshake(request))
-            elif request.kind == ENDED:
-                self._sessions.pop(request.connection, Session()).close()
+            elif request.kind == ENDED and request.connection in self._sessions:
+                self._sessions.pop(request.connection)[0].close()
 
     def _handshake(self, request: Request) -> tuple[int, bytes]:
         try:
-            check_hello(request.payload)
+            token = check_hello(request.payload).get("token")
+            permissions = UNRESTRICTED if self._shared else authenticate(self._db.config, token)
+            guard = Guard(self._db, permissions)
             slot, generation = divmod(request.connection, 1 << 32)
-            mark = {"place": slot, "turn": generation} if self._marked else {}
-            about = welcome(self._db, mailboxes=True, **mark)
+            mark = {"place": slot, "turn": generation} if self._shared else {}
+            # A mailbox is no faster for requests that Python must check.
+            about = welcome(self._db, mailboxes=not guard.checks_reads, **mark)
         except VelocityError as error:
+            if isinstance(error, PermissionDeniedError):
+                self._rejections.warn("rejected a connection", str(error))
             return ERROR, encoded(error_data(error))
-        self._sessions[request.connection] = Session()
+        if guard.checks_writes:
+            request.restrict(guard.checks_reads, guard.checks_writes)
+        self._sessions[request.connection] = Session(), guard
         return WELCOME, about
 
     def _handle_calls(self, idle: float | None) -> None:
@@ -192,11 +201,13 @@ class Server:
             if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
                     self._start(self._handle_calls, IDLE)
-            session = self._sessions.get(request.connection)
-            if session is None:
+            client = self._sessions.get(request.connection)
+            if client is None:
                 continue  # the client has disconnected
+            session, guard = client
             request.begin()
             if request.kind == CALL:
-                request.answer(*answer(self._db, request.payload, session))
+                reply = guard.answer(request.payload, session)
             else:
-                request.answer(*answer_documents(self._handler, request.kind, request.payload))
+                reply = guard.answer_documents(self._handler, request.kind, request.payload)
+            request.answer(*reply)

@@ -71,8 +71,12 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
 
 
 def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
-    """Return the serializable settings. None is omitted: an older client may lack the setting."""
+    """Return the serializable settings. None is omitted: an older client may lack the setting.
+
+    The grants are never sent.
+    """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
+    del settings["access"]
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
     }

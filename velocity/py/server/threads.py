@@ -6,25 +6,29 @@ It terminates TLS, which the core does not implement.
 from __future__ import annotations
 
 import contextlib
-import logging
+import os
 import socket
 import threading
 import time
 from collections.abc import Callable, Iterable
-from typing import Any, Protocol
+from typing import Protocol
 
 from velocity._core.engine import FastPathHandler
+from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import engine_of
+from velocity.py.config.access import may_be_node
 from velocity.py.config.tls import TLSConfig
-from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.runtime.threads import BackgroundThread
+from velocity.py.server.acceptor import Acceptor, clients_max, shut_down
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.deadline import serve_client
-from velocity.py.server.dispatch import Execute, answer, answer_documents, execute
+from velocity.py.server.dispatch import Execute, execute
+from velocity.py.server.guard import Guard
+from velocity.py.server.permissions import authenticate
+from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
-from velocity.py.wire.addresses import host_and_port
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
     APPLY,
@@ -42,12 +46,8 @@ from velocity.py.wire.handshake import HELLO_MAX, STOP_NOTICE, check_hello
 from velocity.py.wire.tls_errors import without_internals
 from velocity.py.wire.values import encoded
 
-logger = logging.getLogger("velocity")
-
 STALL_TIMEOUT = 60.0  # seconds for which a client may stall in the middle of a transfer
 GRACE = 5.0  # the same during shutdown
-ACCEPT_WAIT = 0.5  # seconds: on macOS, shutting the listener down does not end an accept
-CONNECTIONS_MAX = 1000  # each has a thread
 
 
 def join_with_grace(threads: Iterable[threading.Thread | BackgroundThread]) -> None:
@@ -57,9 +57,8 @@ def join_with_grace(threads: Iterable[threading.Thread | BackgroundThread]) -> N
         thread.join(max(0, end - time.monotonic()))
 
 
-def _describe_origin(address: Any) -> str:
-    """Format the remote address of an accepted connection for log output."""
-    return host_and_port(address) if isinstance(address, tuple) else "a local process"
+class _TooManyClients(ConnectionError):
+    """Sent as a ConnectionError, after which clients of every release try their next address."""
 
 
 class RequestBatcher(Protocol):
@@ -94,20 +93,20 @@ class ThreadServer:
         self._handler = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
         self._listener = listener
-        listener.settimeout(ACCEPT_WAIT)
         self._tls = None if tls is None else tls.for_server()
         if tls is not None:
             db._backend.admin.monitor_certificate(tls.cert)
             db._backend.admin.monitor_certificate(tls.ca)
-        self._stall_timeout = stall_timeout
+        self._pid = os.getpid()
         self._connections: dict[socket.socket, threading.Thread] = {}
-        self._multiplexed: set[ClientConnection] = set()
+        self._multiplexed: dict[ClientConnection, threading.Thread] = {}
         self._clients: set[ClientConnection] = set()  # excludes peers
         self._peer_threads: set[threading.Thread] = set()  # the threads of peer connections
         self._lock = threading.Lock()  # guards the connections
         self._closed = False
-        self._thread = threading.Thread(target=self._accept, name="velocity-serve", daemon=True)
-        self._thread.start()
+        self._rejections = RejectionLog()
+        self._acceptor = Acceptor(listener, self._start, self._rejections, stall_timeout)
+        self._acceptor.thread.start()
 
     @property
     def clients(self) -> int:
@@ -116,16 +115,19 @@ class ThreadServer:
 
     def close(self) -> None:
         """Finish running calls and close all connections. Peer connections close last, because the
-        calls need them. Idempotent.
+        calls need them. Idempotent, and without effect in a forked child.
         """
+        if self._pid != os.getpid():
+            return
         self._closed = True
+        self._acceptor.stop()
         with self._lock:
             multiplexed = list(self._multiplexed)
         for channel in multiplexed:
             channel.send_notice(ERROR, STOP_NOTICE)
         self._end(socket.SHUT_RD)
         with self._lock:
-            threads = {self._thread, *self._connections.values()} - self._peer_threads
+            threads = {self._acceptor.thread, *self._connections.values()} - self._peer_threads
         join_with_grace(threads)
         with self._lock:
             peer_threads, self._peer_threads = self._peer_threads, set()
@@ -135,120 +137,135 @@ class ThreadServer:
 
     def _end(self, how: int) -> None:
         with self._lock:
-            kept = {each.socket for each in self._multiplexed} if how == socket.SHUT_RD else set()
-            kept |= {
-                each for each, thread in self._connections.items() if thread in self._peer_threads
-            }
-            for each in {self._listener, *self._connections} - kept:
-                with contextlib.suppress(OSError):
-                    socket.socket.shutdown(each, how)  # SSLSocket.shutdown would end TLS
+            kept = self._peer_threads | (
+                set(self._multiplexed.values()) if how == socket.SHUT_RD else set()
+            )
+            for connection, thread in self._connections.items():
+                if thread not in kept:
+                    shut_down(connection, how)
 
     def _must_close(self) -> bool:
         """Return whether this thread's connection must close."""
         return self._closed and threading.current_thread() not in self._peer_threads
 
-    def _accept(self) -> None:
-        while not self._closed:
-            try:
-                connection, origin = self._listener.accept()
-                connection = closed_on_fork(connection)
-            except OSError:
-                continue
-            thread = threading.Thread(
-                target=self._serve,
-                args=(connection, _describe_origin(origin)),
-                name="velocity-connection",
-                daemon=True,
-            )
-            with self._lock:
-                if self._closed or len(self._connections) == CONNECTIONS_MAX:
-                    connection.close()
-                    continue
-                self._connections[connection] = thread
-                thread.start()
+    def _start(self, connection: socket.socket, origin: str) -> None:
+        thread = threading.Thread(
+            target=self._serve, args=(connection, origin), name="velocity-connection", daemon=True
+        )
+        with self._lock:
+            if self._closed:
+                raise ConnectionAbortedError("the server is shutting down")
+            thread.start()
+            self._connections[connection] = thread
 
     def _serve(self, connection: socket.socket, origin: str) -> None:
         session = Session()
         try:
-            connection.settimeout(self._stall_timeout)
-            if connection.family != socket.AF_UNIX:
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             secured = connection
             if self._tls is not None:
-                secured = self._tls.wrap_socket(connection.dup(), server_side=True)
+                secured = self._tls.wrap_socket(connection, server_side=True)
             with contextlib.closing(ClientConnection(secured, self._must_close)) as channel:
                 try:
-                    self._handle_connection(channel, session, origin)
+                    self._handle_connection(connection, channel, session, origin)
                 finally:
                     with self._lock:
-                        self._multiplexed.discard(channel)
-                    self._clients.discard(channel)
+                        self._multiplexed.pop(channel, None)
+                        self._clients.discard(channel)
                     if self._closed and channel.handshake_done and channel.wait_for_deferred(GRACE):
                         channel.send(0, ERROR, STOP_NOTICE)
-        except EOFError:
+        except (EOFError, ConnectionError):
             pass  # the client has disconnected
         except OSError as error:
-            if not isinstance(error, ConnectionError):
-                cause = without_internals(str(error))
-                logger.warning("closed the connection from %s: %s", origin, cause)
+            cause = without_internals(str(error))
+            self._rejections.warn(f"closed the connection from {origin}", cause)
         finally:
+            self._acceptor.end_handshake(connection)
             session.close()
             with self._lock:
                 self._peer_threads.discard(self._connections.pop(connection))
             connection.close()
 
-    def _handle_connection(self, channel: ClientConnection, session: Session, origin: str) -> None:
+    def _handle_connection(
+        self, connection: socket.socket, channel: ClientConnection, session: Session, origin: str
+    ) -> None:
         request = 0
         try:
             request, kind, payload = channel.receive(HELLO_MAX)
+            self._acceptor.end_handshake(connection)
             if kind == PEER and self._peers is not None:
-                with self._lock:
-                    if self._closed:
-                        return
-                    self._peer_threads.add(threading.current_thread())
-                self._peers(channel, payload)
+                if self._admit_peer(channel):
+                    self._peers(channel, payload)
                 return
             if kind != HELLO:
                 raise FrameError(f"protocol error: the first frame must be HELLO, got kind {kind}")
-            channel.timeout = serve_client((check_hello(payload) or {}).get("timeout"))
-            gathers = self._batcher is not None and channel.plain
-            about = welcome(
-                self._db, gathers=gathers, gathers_reads=gathers, cluster=self._cluster_id()
-            )
-            channel.send(request, WELCOME, about)
-            channel.handshake_done = True
-            self._clients.add(channel)
+            guard = self._admit_client(channel, request, payload)
             while True:
                 request, kind, payload = channel.receive()
                 if kind in (READ, APPLY) and self._peers is None:
-                    channel.send(request, *answer_documents(self._handler, kind, payload))
+                    channel.send(request, *guard.answer_documents(self._handler, kind, payload))
                 elif kind == CALL:
-                    self._handle_call(channel, request, payload, session)
+                    self._handle_call(channel, request, payload, session, guard)
                 else:
                     raise FrameError(
                         f"protocol error: the server does not accept frames of kind {kind}"
                     )
-        except FrameError as error:
-            logger.warning("rejected the connection from %s: %s", origin, error)
+        except (FrameError, PermissionDeniedError, _TooManyClients) as error:
+            self._rejections.warn(f"rejected the connection from {origin}", str(error))
             channel.send(request, ERROR, encoded(error_data(error)))
 
+    def _admit_peer(self, channel: ClientConnection) -> bool:
+        """Return False if the server is closing. Raises PermissionDeniedError."""
+        grants, names = self._db.config.access, channel.peer_names()
+        if grants is not None and not may_be_node(grants, names):
+            reason = (
+                "permission denied: a node's certificate requires the role 'admin' on the entire "
+                f"database, which is not granted to {', '.join(names) or 'this certificate':.80}"
+            )
+            channel.send(0, PEER, encoded({"refused": reason, "left": False}))
+            raise PermissionDeniedError(reason)
+        with self._lock:
+            if not self._closed:
+                self._peer_threads.add(threading.current_thread())
+            return not self._closed
+
+    def _admit_client(self, channel: ClientConnection, request: int, hello: bytes) -> Guard:
+        """Answer a client's HELLO, or raise the error to send instead."""
+        options = check_hello(hello)
+        permissions = authenticate(self._db.config, options.get("token"), channel.peer_names())
+        with self._lock:
+            if len(self._clients) >= (limit := clients_max()):
+                raise _TooManyClients(f"the server has reached its limit of {limit:,} connections")
+            self._clients.add(channel)
+        channel.timeout = serve_client(options.get("timeout"))
+        gathers = self._batcher is not None
+        about = welcome(
+            self._db, gathers=gathers, gathers_reads=gathers, cluster=self._cluster_id()
+        )
+        channel.send(request, WELCOME, about)
+        channel.handshake_done = True
+        return Guard(self._db, permissions, self._execute)
+
     def _handle_call(
-        self, channel: ClientConnection, request: int, payload: bytes, session: Session
+        self,
+        channel: ClientConnection,
+        request: int,
+        payload: bytes,
+        session: Session,
+        guard: Guard,
     ) -> None:
         batcher = self._batcher
-        if request == MULTIPLEX and channel.plain and not channel.multiplexed:
+        if request == MULTIPLEX and not channel.multiplexed:
             channel.multiplexed = True
             with self._lock:
-                self._multiplexed.add(channel)
+                self._multiplexed[channel] = threading.current_thread()
         closed = self._closed
         if batcher is not None:
-            batched = not closed and batcher.begin(payload, channel, request)
+            batched = (
+                not closed and guard.allows(payload) and batcher.begin(payload, channel, request)
+            )
             if not (batched and channel.has_next()):
                 channel.send_buffered()
                 batcher.flush()
             if batched:
                 return
-        reply = (
-            (ERROR, STOP_NOTICE) if closed else answer(self._db, payload, session, self._execute)
-        )
-        channel.send(request, *reply)
+        channel.send(request, *((ERROR, STOP_NOTICE) if closed else guard.answer(payload, session)))

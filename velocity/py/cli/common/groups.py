@@ -13,7 +13,7 @@ GROUPS = {
     "Administration": (
         "status", "stats", "top", "compact", "verify", "backup", "restore", "repair",
     ),
-    "Server and cluster": ("serve", "cluster"),
+    "Server and cluster": ("serve", "cluster", "token"),
     "Tools": ("shell", "completion", "bench", "demo", "simulate"),
 }  # fmt: skip
 

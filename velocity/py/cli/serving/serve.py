@@ -6,6 +6,7 @@ import argparse
 import logging
 import math
 import os
+import resource
 import signal
 import threading
 import time
@@ -30,7 +31,7 @@ from velocity.py.cli.common.options import (
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.cli.serving.node import add_node, apply_node_flags
 from velocity.py.config.settings import IN_MEMORY, Config
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig, reload_certificates
 from velocity.py.records.enums import StorageMode
 from velocity.py.server.serve import checked_addresses, serve
 from velocity.py.shared.owner import SOCKET
@@ -40,6 +41,7 @@ SLOW_QUERY = 0.1  # seconds
 # Seconds. A signal delivered to another thread is handled only when the main thread wakes up.
 SIGNAL_POLL = 0.2
 HEALTH_CHECK_INTERVAL = 30.0  # seconds between health checks
+OPEN_FILES = 65_536  # the limit that the server requests, for its connections and data files
 
 
 def add_commands(commands: Any) -> None:
@@ -53,7 +55,7 @@ def add_commands(commands: Any) -> None:
             "serve -d shop --listen 127.0.0.1:7001 --http 127.0.0.1:8080",
             "serve -d n2 --node-id n2 --listen 127.0.0.1:7002 --join 127.0.0.1:7001",
         ],
-        "Runs until it receives SIGINT or SIGTERM.",
+        "Runs until it receives SIGINT or SIGTERM. SIGHUP reloads the TLS certificates.",
     )
     add_data_dir(
         parser,
@@ -157,9 +159,10 @@ def _web_ui(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManag
 def run_serve(options: argparse.Namespace) -> int:
     config = _config(options)
     logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alerts, rejected clients
+    _raise_open_files_limit()
     if config.cluster is not None:
-        with _shutdown_event() as shutdown, VelocityDB(config) as db:
-            _run_until_shutdown(options, db, [config.cluster.listen], shutdown)
+        with _handling_signals() as signals, VelocityDB(config) as db:
+            _run_until_shutdown(options, db, [config.cluster.listen], signals)
         return 0
     addresses = options.listen
     if not addresses:
@@ -170,14 +173,23 @@ def run_serve(options: argparse.Namespace) -> int:
     checked = checked_addresses(addresses, tls, options.insecure)  # before any file is created
     if tls and options.http is None and all(each.path is not None for each in checked):
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
-    with _shutdown_event() as shutdown, VelocityDB(config) as db:
+    with _handling_signals() as signals, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
-            _run_until_shutdown(options, db, server.addresses, shutdown)
+            _run_until_shutdown(options, db, server.addresses, signals)
     return 0
 
 
+def _raise_open_files_limit() -> None:
+    """The usual soft limit of 1,024 would allow far fewer connections than the server supports."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        with suppress(ValueError, OSError):  # macOS has a further limit for each process
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
 def _run_until_shutdown(
-    options: argparse.Namespace, db: VelocityDB, addresses: Sequence[str], shutdown: threading.Event
+    options: argparse.Namespace, db: VelocityDB, addresses: Sequence[str], signals: _Signals
 ) -> None:
     """Report that the server is ready, then check its health periodically until a signal."""
     with _web_ui(options, db) as page:
@@ -202,24 +214,39 @@ def _run_until_shutdown(
             " ".join(["ready", *addresses, *([url] if url else [])]),
         )
         checked_at = time.monotonic()
-        while not shutdown.wait(SIGNAL_POLL):
+        while not signals.shutdown.wait(SIGNAL_POLL):
+            if signals.reload:
+                signals.reload = False
+                reload_certificates()
+                if page and page.certificate:
+                    page.certificate.reload()
             if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
                 db.health()  # logs new warnings
                 checked_at = time.monotonic()
 
 
+class _Signals:
+    """The signals that the main thread has yet to act on."""
+
+    def __init__(self) -> None:
+        self.shutdown = threading.Event()
+        self.reload = False
+
+    def handle(self, number: int, frame: object) -> None:
+        if number == signal.SIGHUP:
+            self.reload = True
+        else:
+            signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
+            self.shutdown.set()
+
+
 @contextmanager
-def _shutdown_event() -> Iterator[threading.Event]:
-    """Yield an event that SIGTERM or SIGINT sets. A second signal terminates at once."""
-    shutdown = threading.Event()
-
-    def handle(number: int, frame: object) -> None:
-        signal.signal(number, signal.SIG_DFL)
-        shutdown.set()
-
-    before = {each: signal.signal(each, handle) for each in (signal.SIGTERM, signal.SIGINT)}
+def _handling_signals() -> Iterator[_Signals]:
+    signals = _Signals()
+    handled = signal.SIGTERM, signal.SIGINT, signal.SIGHUP
+    before = {each: signal.signal(each, signals.handle) for each in handled}
     try:
-        yield shutdown
+        yield signals
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)

@@ -15,7 +15,7 @@ function make(name, text, className) {
   return element;
 }
 
-async function fetchJson(path, values = {}) {
+async function fetchJson(path, values = {}, ifDenied = undefined) {
   const headers = state.token ? {Authorization: `Bearer ${state.token}`} : {};
   const response = await fetch(`${path}?${new URLSearchParams(values)}`, {headers});
   const body = await response.json();
@@ -25,6 +25,7 @@ async function fetchJson(path, values = {}) {
     byId("token-error").textContent = state.token ? "Invalid token." : "";
     throw new Error("authentication required");
   }
+  if (response.status === 403 && ifDenied !== undefined) return ifDenied;
   if (body.error) throw new Error(body.error);
   return body;
 }
@@ -224,11 +225,13 @@ let refreshTimer;
 async function refresh() {
   try {
     const listed = fetchJson("collections").catch(() => null);  // fails in a cluster without a quorum
-    const [stats, health, calls, slow, members] = await Promise.all(
-      ["stats", "health", "calls", "slow-queries", "cluster"].map((path) => fetchJson(path)));
+    const [stats, health, calls, slow, members] = await Promise.all([
+      // A role that is limited to collections may not read the statistics.
+      fetchJson("stats", {}, null), fetchJson("health"), fetchJson("calls", {}, {}),
+      fetchJson("slow-queries", {}, []), fetchJson("cluster")]);
     document.querySelector("main").hidden = false;
     byId("sign-in").hidden = true;
-    drawOverview(stats);
+    if (stats) drawOverview(stats);
     drawHealth(health);
     drawCalls(calls);
     drawSlow(slow);

@@ -7,13 +7,22 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Any, NamedTuple
 
-from velocity._core.errors import ConfigError, NotFoundError, QueryError, SchemaError
+from velocity._core.errors import (
+    ConfigError,
+    NotFoundError,
+    PermissionDeniedError,
+    QueryError,
+    SchemaError,
+)
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.collections import describe_collection
 from velocity.py.cli.data.documents import with_metadata
+from velocity.py.config.access import Role
 from velocity.py.runtime.aliases import with_aliases
+from velocity.py.server.guard import hiding_names, visible_collections, visible_health
+from velocity.py.server.permissions import Permissions
 
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
@@ -35,26 +44,26 @@ def _json(value: Any, status: int = 200) -> Response:
     return Response(status, JSON, (dump_json(value) + "\n").encode())
 
 
-def _health(db: VelocityDB, parameters: Parameters) -> Response:
-    health = db.health()
+def _health(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
+    health = visible_health(permissions, db.health())
     return _json(asdict(health), 200 if health.ok else 503)
 
 
-def _stats(db: VelocityDB, parameters: Parameters) -> Response:
+def _stats(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     counters = asdict(db.stats())
     counters.update(counters.pop("extra"))
     return _json(counters)
 
 
-def _calls(db: VelocityDB, parameters: Parameters) -> Response:
+def _calls(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     return _json(db.calls())
 
 
-def _slow_queries(db: VelocityDB, parameters: Parameters) -> Response:
+def _slow_queries(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     return _json(db.slow_queries())
 
 
-def _cluster(db: VelocityDB, parameters: Parameters) -> Response:
+def _cluster(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     """List the nodes with their lag in seconds, where it is known. Empty without a cluster."""
     if db.config.cluster is None:
         return _json([])
@@ -63,7 +72,7 @@ def _cluster(db: VelocityDB, parameters: Parameters) -> Response:
     return _json([{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members])
 
 
-def _metrics(db: VelocityDB, parameters: Parameters) -> Response:
+def _metrics(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     collector = db.metrics()
     from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
@@ -72,8 +81,9 @@ def _metrics(db: VelocityDB, parameters: Parameters) -> Response:
     return Response(200, CONTENT_TYPE_LATEST, generate_latest(registry))
 
 
-def _collections(db: VelocityDB, parameters: Parameters) -> Response:
-    return _json([describe_collection(db.collection(name)) for name in db.list_collections()])
+def _collections(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
+    names = visible_collections(permissions, db.list_collections())
+    return _json([describe_collection(db.collection(name)) for name in names])
 
 
 def _integer(parameters: Parameters, name: str, default: int) -> int:
@@ -83,11 +93,13 @@ def _integer(parameters: Parameters, name: str, default: int) -> int:
     return int(text)
 
 
-def _documents(db: VelocityDB, parameters: Parameters) -> Response:
+def _documents(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     """List the documents that match a filter, with the query plan."""
-    collection = db.collection(parameters.get("collection", ""))
+    name = parameters.get("collection", "")
+    permissions.require("/documents", Role.READ_ONLY, name)
+    collection = db.collection(name)
     filter = load_fields(parameters.get("filter", "") or "{}")
-    sort = [name.strip() for name in parameters.get("sort", "").split(",") if name.strip()]
+    sort = [each.strip() for each in parameters.get("sort", "").split(",") if each.strip()]
     sort = sort or ([] if filter else ["_id"])
     limit = min(_integer(parameters, "limit", 50), DOCUMENTS_MAX)
     found = collection.find(filter, sort, limit, _integer(parameters, "offset", 0))
@@ -106,7 +118,7 @@ def _documents(db: VelocityDB, parameters: Parameters) -> Response:
     return Response(200, JSON, body.encode())
 
 
-ROUTES: dict[str, Callable[[VelocityDB, Parameters], Response]] = {
+ROUTES: dict[str, Callable[[VelocityDB, Parameters, Permissions], Response]] = {
     "/health": _health,
     "/stats": _stats,
     "/metrics": _metrics,
@@ -116,12 +128,21 @@ ROUTES: dict[str, Callable[[VelocityDB, Parameters], Response]] = {
     "/collections": _collections,
     "/documents": _documents,
 }
+# These serve roles that are limited to collections. The others require one on the entire database.
+_FOR_ANY_ROLE = {"/health", "/cluster", "/collections", "/documents"}
 
 
-def respond(db: VelocityDB, path: str, parameters: Parameters) -> Response:
+def respond(
+    db: VelocityDB, path: str, parameters: Parameters, permissions: Permissions
+) -> Response:
     """Handle a request for a path in ROUTES, and convert errors to error responses."""
     try:
-        return ROUTES[path](db, parameters)
+        if path not in _FOR_ANY_ROLE:
+            permissions.require(path, Role.READ_ONLY)
+        with hiding_names(permissions):
+            return ROUTES[path](db, parameters, permissions)
+    except PermissionDeniedError as error:
+        return error_response(403, str(error))
     except NotFoundError as error:
         return error_response(404, str(error))
     except (InputError, QueryError, SchemaError) as error:

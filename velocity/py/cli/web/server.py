@@ -1,8 +1,9 @@
 """The read-only HTTP server of `velocity serve --http`, built on the standard library.
 
 Each connection has a thread and a timeout, and the number of connections is limited. A token is
-optional on a loopback address. Without one, the Host header must name this machine, so that a
-remote site cannot reach the server under its own domain name (DNS rebinding).
+optional on a loopback address, unless the database has grants. Without one, the Host header must
+name this machine, so that a remote site cannot reach the server under its own domain name (DNS
+rebinding).
 """
 
 from __future__ import annotations
@@ -11,19 +12,21 @@ import hmac
 import ipaddress
 import logging
 import socket
-import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from velocity._core.errors import ConfigError, StorageError, VelocityError
+from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError, VelocityError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
+from velocity.py.cli.web.certificate import Certificate
 from velocity.py.cli.web.connections import Connections
 from velocity.py.cli.web.routes import ROUTES, Response, error_response, respond
+from velocity.py.config.access import Role
 from velocity.py.runtime.aliases import ALIASES
+from velocity.py.server.permissions import UNRESTRICTED, Permissions, authenticate
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
@@ -55,34 +58,30 @@ class PageServer:
     ) -> None:
         """Start the server.
 
-        `token` is the bearer token that data requests must send. `certificate` holds the paths of
-        a TLS certificate and its key. Raises ConfigError for invalid arguments, and StorageError
-        if the address cannot be bound.
+        Data requests must send a bearer token if `token` is given or the database has grants:
+        either `token`, which may read the entire database, or a token of a grant. `certificate`
+        holds the paths of a TLS certificate and its key. Raises ConfigError for invalid arguments,
+        and StorageError if the address cannot be bound.
         """
         if address.path is not None:
             raise ConfigError(
                 f"the web UI address must be HOST:PORT, got the Unix socket {address.text}"
             )
-        if not address.is_local and not (token and certificate):
+        if not address.is_local and not ((token or db.config.access) and certificate):
             raise ConfigError(
                 f"{address.text} is not a loopback address, so the web UI requires a TLS "
                 "certificate, its key and a token"
             )
-        context = None
+        self.certificate = None if certificate is None else Certificate(*certificate)
         if certificate is not None:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            try:
-                context.load_cert_chain(*certificate)
-                db._backend.admin.monitor_certificate(certificate[0])
-            except OSError as error:
-                raise ConfigError(f"{certificate[0]}: {error.strerror or error}") from None
+            db._backend.admin.monitor_certificate(certificate[0])
         try:
-            self._server = _Server(db, address, token, context)
+            self._server = _Server(db, address, token, self.certificate)
         except OSError as error:
             raise StorageError(error.errno, f"{address.text}: {error.strerror}") from None
         port = self._server.server_address[1]
         host = f"[{address.host}]" if ":" in address.host else address.host
-        self.url = f"http{'s' if context else ''}://{host}:{port}/"
+        self.url = f"http{'s' if certificate else ''}://{host}:{port}/"
         self._thread = threading.Thread(
             target=self._server.serve_forever, name="velocity-page", daemon=True
         )
@@ -107,9 +106,10 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = 128  # clients that wait for a slot
 
     def __init__(
-        self, db: VelocityDB, address: Address, token: str | None, context: ssl.SSLContext | None
+        self, db: VelocityDB, address: Address, token: str | None, certificate: Certificate | None
     ) -> None:
-        self.db, self.token, self.context = db, token, context
+        self.db, self.token, self.certificate = db, token, certificate
+        self.requires_token = token is not None or db.config.access is not None
         self.host = address.host
         self.address_family = address.family
         self.connections = Connections()
@@ -124,10 +124,8 @@ class _Server(ThreadingHTTPServer):
 
     def get_request(self) -> tuple[socket.socket, Any]:
         request, client_address = super().get_request()
-        if self.context is not None:  # the handshake runs in the connection's thread, on first read
-            request = self.context.wrap_socket(
-                request, server_side=True, do_handshake_on_connect=False
-            )
+        if self.certificate is not None:
+            request = self.certificate.wrap(request)
         return request, client_address
 
     def verify_request(self, request: Any, client_address: Any) -> bool:
@@ -169,19 +167,19 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(404, f"path {url.path!r:.80} not found{hint}")
         if self._is_cross_site():
             return error_response(403, "cross-site requests are not allowed")
-        if not self._may_read():
+        if (permissions := self._permissions()) is None:
             return error_response(
                 401, "missing or invalid token. Send the header Authorization: Bearer TOKEN"
             )
         try:
             values = dict(parse_qsl(url.query, keep_blank_values=True))
-            return respond(self.server.db, url.path, values)
+            return respond(self.server.db, url.path, values, permissions)
         except VelocityError as error:
             return error_response(503, str(error))
 
     def _has_trusted_host(self) -> bool:
         """Return whether the Host header rules out DNS rebinding."""
-        if self.server.token is not None:
+        if self.server.requires_token:
             return True  # another site does not have the token
         name = (urlsplit(f"//{self.headers.get('Host', '')}").hostname or "").rstrip(".")
         if name in ("localhost", self.server.host):
@@ -198,10 +196,24 @@ class _Handler(BaseHTTPRequestHandler):
             self.headers.get("Sec-Fetch-Mode") != "navigate"
         )
 
-    def _may_read(self) -> bool:
-        token = self.server.token
-        presented = self.headers.get("Authorization", "").removeprefix("Bearer ")
-        return token is None or hmac.compare_digest(presented.encode("latin-1"), token.encode())
+    def _permissions(self) -> Permissions | None:
+        """Return the permissions of the request's token, or None if it is missing or invalid."""
+        server = self.server
+        if not server.requires_token:
+            return UNRESTRICTED
+        header = self.headers.get("Authorization", "")
+        presented = header.removeprefix("Bearer ").encode("latin-1")
+        if server.token is not None and hmac.compare_digest(presented, server.token.encode()):
+            if server.db.config.access is None:
+                return UNRESTRICTED
+            on_node = server.db.config.cluster is not None
+            return Permissions("the web UI's token", [(Role.READ_ONLY, None)], on_node)
+        if server.db.config.access is None or not presented:
+            return None
+        try:
+            return authenticate(server.db.config, presented.decode("utf-8", "replace"))
+        except PermissionDeniedError:
+            return None
 
     def _send(self, response: Response, body: bool) -> None:
         self.send_response(response.status)

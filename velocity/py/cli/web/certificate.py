@@ -1,0 +1,57 @@
+"""The web UI's TLS certificate, which is reloaded when its files change."""
+
+from __future__ import annotations
+
+import logging
+import socket
+import ssl
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+from velocity._core.errors import ConfigError
+
+logger = logging.getLogger("velocity")
+
+
+class Certificate:
+    """A certificate and its key. Browsers present no certificate, so it has no CA. Thread-safe."""
+
+    def __init__(self, cert: str, key: str) -> None:
+        """Raises ConfigError if the files are unreadable or invalid."""
+        self._cert, self._key = cert, key
+        self._lock = threading.Lock()
+        self._seen = self._contents()
+        self._context = self._load()
+
+    def wrap(self, connection: socket.socket) -> socket.socket:
+        """Add TLS to an accepted connection. The handshake runs on its first read."""
+        self.reload()
+        return self._context.wrap_socket(
+            connection, server_side=True, do_handshake_on_connect=False
+        )
+
+    def reload(self) -> None:
+        """Load the files if they have changed. If they are invalid, keep the previous ones."""
+        with self._lock:
+            contents = self._contents()
+            if contents == self._seen:
+                return
+            self._seen = contents
+            try:
+                self._context = self._load()
+            except ConfigError as error:
+                logger.warning("web UI: the previous certificate stays in use: %s", error)
+
+    def _contents(self) -> list[bytes] | None:
+        with suppress(OSError):  # _load reports it
+            return [Path(each).read_bytes() for each in (self._cert, self._key)]
+        return None
+
+    def _load(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        try:
+            context.load_cert_chain(self._cert, self._key, password="")  # never prompts
+        except OSError as error:
+            raise ConfigError(f"{self._cert}: {error.strerror or error}") from None
+        return context

@@ -1,0 +1,123 @@
+"""Authorization: executes a client's requests within its permissions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from velocity._core.engine import FastPathHandler
+from velocity._core.errors import NotFoundError, PermissionDeniedError
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.access import Role
+from velocity.py.records.results import Health, level_of
+from velocity.py.server.dispatch import (
+    Execute,
+    WireCall,
+    answer,
+    answer_documents,
+    execute,
+    parse,
+    reply_of,
+)
+from velocity.py.server.permissions import Permissions
+from velocity.py.server.requirements import requirements
+from velocity.py.server.session import Session
+from velocity.py.wire.frames import READ
+from velocity.py.wire.values import decoded
+
+
+class Guard:
+    """Answers the requests of one connection. Thread-safe."""
+
+    def __init__(
+        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute
+    ) -> None:
+        self._db, self._permissions, self._execute = db, permissions, execute
+        self._is_admin = permissions.allows(Role.ADMIN)
+        self._default = db._backend.default
+        self._names: dict[int, str] = {}  # of collections, by their numbers, which are not reused
+        # Whether READ and APPLY frames are allowed only for some collections, or for none.
+        self.checks_reads = not permissions.allows(Role.READ_ONLY)
+        self.checks_writes = not permissions.allows(Role.READ_WRITE)
+
+    def allows(self, payload: bytes) -> bool:
+        """Return whether a CALL frame is allowed. If not, `answer` returns the reason."""
+        if self._is_admin:
+            return True
+        try:
+            self._authorize(parse(decoded(payload)))
+        except Exception:
+            return False
+        return True
+
+    def answer(self, payload: bytes, session: Session) -> tuple[int, bytes]:
+        """Execute a CALL frame. Return the reply's kind and payload; never raise."""
+        run = self._execute if self._is_admin else self._execute_restricted
+        return answer(self._db, payload, session, run)
+
+    def answer_documents(
+        self, handler: FastPathHandler, kind: int, payload: bytes
+    ) -> tuple[int, bytes]:
+        """Like `answer`, for a READ or an APPLY frame."""
+        if self.checks_reads if kind == READ else self.checks_writes:
+            try:
+                self._authorize_documents(kind, int.from_bytes(payload[:4], "little"))
+            except Exception as error:
+                return reply_of(error, failed=True)
+        return answer_documents(handler, kind, payload)
+
+    def _authorize(self, call: WireCall) -> None:
+        for role, collection in requirements(call, self._default):
+            self._permissions.require(call.method.name, role, collection)
+
+    def _execute_restricted(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
+        self._authorize(call)
+        with hiding_names(self._permissions):
+            result = self._execute(db, call, session)
+        if call.method.name == "list_collections":
+            return visible_collections(self._permissions, result)
+        return visible_health(self._permissions, result) if call.method.name == "health" else result
+
+    def _authorize_documents(self, kind: int, number: int) -> None:
+        name = self._names.get(number)
+        if name is None:
+            self._names = names = _names_by_number(self._db)
+            if (name := names.get(number)) is None:
+                raise NotFoundError("the collection was dropped")
+        if not self._permissions.allows(Role.READ_ONLY, name):  # the error must not name it
+            raise PermissionDeniedError("permission denied: no role is granted on this collection")
+        if kind != READ:
+            self._permissions.require("a write", Role.READ_WRITE, name)
+
+
+def _names_by_number(db: VelocityDB) -> dict[int, str]:
+    names = {}
+    for name in db.list_collections():
+        with suppress(NotFoundError):  # dropped concurrently
+            names[db._handle(name)._wire_number] = name
+    return names
+
+
+def visible_collections(permissions: Permissions, names: Iterable[str]) -> list[str]:
+    """Return the names of the collections that a client may read."""
+    return [name for name in names if permissions.allows(Role.READ_ONLY, name)]
+
+
+def visible_health(permissions: Permissions, health: Health) -> Health:
+    """Reduce each check to its level for a client that may not read all collections."""
+    if permissions.allows(Role.READ_ONLY):
+        return health
+    levels = {name: level_of(text).name.lower() for name, text in health.checks.items()}
+    return Health(health.ok, levels)
+
+
+@contextmanager
+def hiding_names(permissions: Permissions) -> Iterator[None]:
+    """Remove the suggested name from a NotFoundError, unless the client may list all names."""
+    try:
+        yield
+    except NotFoundError as error:
+        if not permissions.allows(Role.READ_ONLY):
+            error.args = (str(error).partition(". Did you mean ")[0],)
+        raise
