@@ -16,7 +16,15 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
-from velocity.py.wire.frames import ERROR, MAILBOX, Channel, FrameError, Message
+from velocity.py.wire.frames import (
+    BUFFER_SIZE,
+    ERROR,
+    MAILBOX,
+    Channel,
+    FrameError,
+    Message,
+    framed,
+)
 from velocity.py.wire.handshake import SHUTTING_DOWN, STOP_NOTICE
 from velocity.py.wire.tls_errors import without_internals
 
@@ -119,7 +127,7 @@ class Connection(Channel):
         """
         try:
             if not sent:
-                self.send(self.state.next_request(), kind, payload)
+                self._send_request(kind, payload)
                 sent = True
             reply = self._receive_reply()
         except BaseException as error:  # also KeyboardInterrupt: the reply may still arrive
@@ -138,6 +146,14 @@ class Connection(Channel):
             self.close()
         return reply
 
+    def _send_request(self, kind: int, payload: bytes) -> None:
+        """Send a small request without first polling the socket."""
+        request = self.state.next_request()
+        if len(payload) > BUFFER_SIZE:
+            self.send(request, kind, payload)
+        elif rest := self.write_now(framed(request, kind, payload)):
+            self.write(rest)
+
     def ask_within(self, seconds: float, kind: int, payload: bytes) -> Message:
         """Send a small request, and wait at most `seconds` for its reply.
 
@@ -146,7 +162,7 @@ class Connection(Channel):
         self._patient = False
         try:
             self.socket.settimeout(min(max(seconds, 0.001), SILENCE_MAX))
-            self.send(self.state.next_request(), kind, payload)
+            self._send_request(kind, payload)
             if (reply := self._receive_reply()) is None:
                 raise EOFError(SHUTTING_DOWN)
             self.socket.settimeout(self.silence)

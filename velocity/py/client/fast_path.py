@@ -206,7 +206,7 @@ def _send(connection: Connection, call: FastPathCall) -> Any:
             connection.close()
         if result is not WAITING:
             return result
-    elif connection.has_ended():  # closed while idle; sending would make the outcome unknown
+    elif call.kind != READ and connection.has_ended():  # sending would make the outcome unknown
         connection.close()
         return ENDED
     return _receive(connection, call, sent)

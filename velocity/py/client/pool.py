@@ -1,6 +1,7 @@
 """A client's connection pool. Each call has exclusive use of a connection and then returns it.
 
-If an address fails, the next one is tried until the timeout.
+If an address fails, the next one is tried until the timeout. failover.py handles a node that
+responds but cannot serve.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from velocity.py.client.connection import (
     connected_to,
     unanswered,
 )
-from velocity.py.client.failover import Failover, LeaderCheck
+from velocity.py.client.failover import Failover
 from velocity.py.client.identity import ClusterCheck, ForeignServerError
 from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.forks import reset_on_fork
@@ -44,7 +45,6 @@ class DedicatedConnection:
     def __init__(self) -> None:
         self._connection: Connection | None = None
         self._closed = False
-        self.leader_check = LeaderCheck()
         reset_on_fork(self, DedicatedConnection._drop_inherited)
 
     def _drop_inherited(self) -> None:
@@ -139,6 +139,8 @@ class Pool:
                 end = self.resend_until(end, connection)
                 continue
             if reply.kind == ERROR and not pinned:
+                # A watch outlives any timeout, so its failover has one of its own.
+                start = time.monotonic() if dedicated else start
                 failover = failover or Failover(self, reads, start + self.timeout)
                 if failover.leaves(connection, reply):
                     connection.close()
@@ -205,10 +207,13 @@ class Pool:
 
     def use(self, connection: Connection) -> None:
         """Fail over to the address of this connection, and keep the connection."""
-        self.addresses = sorted(self.addresses, key=lambda each: each.text != connection.text)
+        self._try_first(connection.text)
         self.left.discard(connection.text)
         self.last_failover = connection.text, time.monotonic()
         self.keep(connection)
+
+    def _try_first(self, text: str) -> None:
+        self.addresses = sorted(self.addresses, key=lambda each: each.text != text)
 
     def _try_last(self, text: str) -> None:
         self.addresses = sorted(self.addresses, key=lambda each: each.text == text)
@@ -252,7 +257,7 @@ class Pool:
             connection.close()
         for address, result in attempts:
             if isinstance(result, Connection):
-                self.addresses = sorted(self.addresses, key=lambda each: each is not address)
+                self._try_first(address.text)
             elif not isinstance(result, BROKEN):  # the server has rejected the client
                 raise result
             yield address, result

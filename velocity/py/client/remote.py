@@ -26,15 +26,14 @@ from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
-from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
 
-QUERIES = ("members", "leader", "lags", "number")  # the cluster operations that change nothing
-RESUMABLE = (Consistency.QUORUM, Consistency.STRONG)  # all nodes number their changes alike
+# The cluster operations that change nothing.
+QUERIES = ("members", "leader", "lags", "number", "check")
 
 
 class RemoteBackend(RpcBackend):
@@ -85,21 +84,14 @@ class RemoteBackend(RpcBackend):
         reads = method.only_reads([*args, *kwargs.values()])
         operation = args[0] if method.name == "cluster" else None
         pinned = method.name == "read_backup" or operation == "leave"
-        if method.name == "watch" and line is not None and collection is not None:
-            self._check_leader(collection, line)
         try:
             reply = self.pool.exchange(CALL, payload, reads or operation in QUERIES, line, pinned)
         finally:
             self.writes.count += not reads
         result = result_of(reply)
         if operation == "leader" and result is None and len(self.pool.addresses) > 1:
-            self.pool.leave(self.pool.addresses[0].text)
+            self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
-
-    def _check_leader(self, collection: Collection, line: DedicatedConnection) -> None:
-        """Keep a watch on a node that has a leader, if it can resume on another node."""
-        if len(self.pool.addresses) > 1 and collection.consistency in RESUMABLE:
-            line.leader_check.run(self.pool, line)
 
     def message(
         self,

@@ -125,6 +125,7 @@ class NodeBackend(EmbeddedBackend):
             peers=self._serve_peer,
             batcher=batcher,
             execute=self._serve_call,
+            cluster_id=lambda: node.replica.members.cluster,
         )
         self.admin.servers.append(self.server)
         node.on_failure = self.server.close  # its clients go to other nodes

@@ -116,6 +116,14 @@ class Channel:
         Raises EOFError if the peer has closed the connection, and FrameError for invalid data.
         """
         self.mid_message = bool(self._buffer)
+        if not self.mid_message:
+            received = self._receive_some(BUFFER_SIZE)
+            self.mid_message = True
+            if HEADER.size <= len(received) <= HEADER.size + most:
+                size, request, kind, flags, zero = HEADER.unpack_from(received)
+                if size + 4 == len(received) and not (flags or zero):  # exactly one message
+                    return tuple.__new__(Message, (request, kind, received[HEADER.size :]))
+            self._buffer += received
         request, kind, flags, payload = self._frame(most)
         if not flags & MORE:
             return tuple.__new__(Message, (request, kind, payload))  # three times as fast
