@@ -44,7 +44,7 @@ def test_tasks_share_a_connection_and_log_entries(tmp_path):
     with SecureCluster(tmp_path, 2, authority) as cluster:
         asyncio.run(write(cluster.addresses["n1"]))
         assert sum(name == "jobs" for name, _ in cluster.agree()) == 401
-        assert cluster.nodes["n2"]._backend.node.replica.applied < 200
+        assert cluster.nodes["n2"]._backend.node.replica.applied[0] < 200
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import velocity
 from support.certificates import HOST, Authority
 from support.waiting import DEADLINE
 from velocity import UnavailableError
-from velocity.py.config.tls import reload_certificates
+from velocity.py.config.tls import endpoint_of, reload_certificates
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_invalid_files_keep_the_previous_certificate(authority, fault, caplog, t
     app = Authority(shutil.copytree(authority.directory, tmp_path / "copy")).tls("app")
     with velocity.open() as db, velocity.serve(db, f"{HOST}:0", tls=tls) as server:
         before, old_key = served_serial(server, app), tls.key.read_bytes()
-        second_user = tls.for_client()
+        second_user = endpoint_of(tls, server=False)
         authority.sign("server")
         path = {"mismatched": tls.key, "truncated ca": tls.ca}.get(fault, tls.cert)
         valid = path.read_bytes()

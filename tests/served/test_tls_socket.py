@@ -11,6 +11,7 @@ import pytest
 
 from support.certificates import HOST, Authority
 from support.waiting import DEADLINE
+from velocity.py.config.tls import endpoint_of
 from velocity.py.wire.frames import CALL, Channel, framed
 
 
@@ -25,13 +26,13 @@ def connect(tmp_path, threads):
     """Return a function that connects a client's and a server's channel."""
     tls, channels = Authority(tmp_path, "n1").tls("n1"), []
 
-    def connect(wrap_client=None):
+    def connect(standard_client=False):
         near, far = socket.socketpair()
         near.settimeout(DEADLINE)
         far.settimeout(DEADLINE)
-        server = threads.submit(tls.for_server().wrap_socket, far, server_side=True)
-        wrap = wrap_client or type(tls.for_client()).wrap_socket
-        channels.append(Channel(wrap(tls.for_client(), near, server_hostname=HOST)))
+        server = threads.submit(endpoint_of(tls, server=True).wrap_socket, far, server_side=True)
+        client = tls.for_client() if standard_client else endpoint_of(tls, server=False)
+        channels.append(Channel(client.wrap_socket(near, server_hostname=HOST)))
         channels.append(Channel(server.result(DEADLINE)))
         return channels[-2:]
 
@@ -88,7 +89,7 @@ def test_a_timeout_loses_no_data(connect, threads):
 
 
 def test_data_before_close_notify_is_delivered(connect):
-    client, server = connect(ssl.SSLContext.wrap_socket)
+    client, server = connect(standard_client=True)
     client.send(1, CALL, b"goodbye")
     client.socket.setblocking(False)
     with pytest.raises(ssl.SSLWantReadError):

@@ -27,7 +27,7 @@ from velocity.py.client.connection import (
 )
 from velocity.py.client.failover import Failover
 from velocity.py.client.identity import ClusterCheck, ForeignServerError
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
@@ -85,7 +85,7 @@ class Pool:
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
-        self._tls = None if tls is None else tls.for_client()
+        self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._token = token
         self._cluster = ClusterCheck()
         self.timeout = timeout

@@ -12,6 +12,8 @@ from velocity.py.config.settings import path_setting
 if TYPE_CHECKING:
     import ssl  # slow to import, and most programs do not need it
 
+    from velocity.py.config.tls_endpoint import TLSEndpoint
+
 
 @dataclass(frozen=True)
 class TLSConfig:
@@ -62,10 +64,22 @@ class TLSConfig:
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
-        from velocity.py.config.tls_context import Files, new_context  # imports ssl
+        from velocity.py.config.tls_endpoint import Files, load_context  # imports ssl
 
-        files = Files(*map(os.fspath, (self.ca, self.cert, self.key)))
-        return new_context(files, server, self.check_hostname)
+        return load_context(Files(*self._paths()), server, self.check_hostname)
+
+    def _paths(self) -> list[str]:
+        return [os.fspath(each) for each in (self.ca, self.cert, self.key)]
+
+
+def endpoint_of(tls: TLSConfig, server: bool) -> TLSEndpoint:
+    """Load the files for VelocityDB's own connections. Raises ConfigError.
+
+    Unlike an SSL context, the result reloads changed files, and its sockets support batching.
+    """
+    from velocity.py.config.tls_endpoint import Files, TLSEndpoint  # imports ssl
+
+    return TLSEndpoint(Files(*tls._paths()), server, tls.check_hostname)
 
 
 def reload_certificates() -> None:
@@ -73,9 +87,9 @@ def reload_certificates() -> None:
 
     Invalid files are logged, and the previous certificates stay in use.
     """
-    from velocity.py.config.tls_context import refreshed_contexts  # imports ssl
+    from velocity.py.config.tls_endpoint import refreshed_endpoints  # imports ssl
 
-    refreshed_contexts()
+    refreshed_endpoints()
 
 
 def tls_setting(tls: Any) -> TLSConfig | None:

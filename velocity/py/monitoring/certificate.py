@@ -24,11 +24,11 @@ def certificate_status(paths: Iterable[str | os.PathLike[str]]) -> CertificateSt
 
     A file that no TLSConfig has loaded is read instead.
     """
-    from velocity.py.config.tls_context import refreshed_contexts  # imports ssl
+    from velocity.py.config.tls_endpoint import refreshed_endpoints  # imports ssl
 
-    contexts, ends, error = refreshed_contexts(), {}, None
+    endpoints, ends, error = refreshed_endpoints(), {}, None
     for path in map(os.path.abspath, paths):
-        users = [each for each in contexts if path in each.loaded]
+        users = [each for each in endpoints if path in each.loaded]
         found = [_earliest_end(each.loaded[path]) for each in users] or [certificate_end(path)]
         if end := min(filter(None, found), default=None):
             ends[path] = end

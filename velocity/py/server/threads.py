@@ -18,7 +18,7 @@ from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import engine_of
 from velocity.py.config.access import may_be_node
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.acceptor import Acceptor, clients_max, shut_down
 from velocity.py.server.connection import ClientConnection
@@ -93,7 +93,7 @@ class ThreadServer:
         self._handler = FastPathHandler(engine_of(db))
         self._peers, self._batcher = peers, batcher
         self._listener = listener
-        self._tls = None if tls is None else tls.for_server()
+        self._tls = None if tls is None else endpoint_of(tls, server=True)
         if tls is not None:
             db._backend.admin.monitor_certificate(tls.cert)
             db._backend.admin.monitor_certificate(tls.ca)

@@ -64,7 +64,6 @@ class Channel:
 
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
-        self.plain = True
         self.encrypted = hasattr(connected, "getpeercert")
         self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
         self._buffer = bytearray()  # received but not yet parsed

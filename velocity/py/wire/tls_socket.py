@@ -58,13 +58,6 @@ class TLSSocket:
         self.setsockopt, self.getsockopt = connected.setsockopt, connected.getsockopt
         self.getsockname, self.getpeername = connected.getsockname, connected.getpeername
         self.shutdown = connected.shutdown
-        self.version, self.cipher = self._tls.version, self._tls.cipher
-
-    def __enter__(self) -> TLSSocket:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def _handshake(self, server_side: bool) -> None:
         timeout = self._socket.gettimeout()
@@ -104,10 +97,10 @@ class TLSSocket:
         while self._socket.recv(READ_SIZE) and time.monotonic() < end:
             pass
 
-    def getpeercert(self, binary_form: bool = False) -> Any:
+    def getpeercert(self) -> Any:
         """Return the peer's verified certificate, as `ssl.SSLSocket` does."""
         with self._lock:
-            return self._tls.getpeercert(binary_form)
+            return self._tls.getpeercert()
 
     def recv(self, size: int) -> bytes:
         """Return at most `size` bytes, or none once the peer has closed the connection."""

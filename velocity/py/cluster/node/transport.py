@@ -16,7 +16,7 @@ from typing import Any
 from velocity.py.client.connection import connected_to
 from velocity.py.cluster.raft.messages import Message
 from velocity.py.cluster.raft.versions import CODECS, supported_versions
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, Channel, FrameError, framed
 from velocity.py.wire.tls_errors import without_internals
@@ -60,7 +60,7 @@ class Transport:
     ) -> None:
         self._name, self._hello = name, hello
         self._negotiate, self._on_removed = negotiate, on_removed
-        self._tls = None if tls is None else tls.for_client()
+        self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._connections: dict[str, _PeerConnection] = {}
 
     def set_peers(self, addresses: Mapping[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""SSL contexts that follow their certificate files.
+"""One side of TLS connections, which follows its certificate files.
 
 The files are compared with the loaded ones before each handshake, so no thread watches them.
 Established connections are not affected by a reload.
@@ -31,33 +31,32 @@ class Files(NamedTuple):
     key: str
 
 
-class TLSContext(ssl.SSLContext):
-    """An SSL context whose `wrap_socket` uses the newest valid version of the files.
+class TLSEndpoint:
+    """Secures the connections of a server or a client with the newest valid certificates.
 
     Attributes:
         loaded: The contents of the files in use, by absolute path.
         error: Why the current files are not in use, or None.
     """
 
-    def load(self, files: Files, check_hostname: bool) -> None:
-        """Load the files for the first time. Raises ConfigError."""
+    def __init__(self, files: Files, server: bool, check_hostname: bool) -> None:
+        """Load the files. Raises ConfigError."""
         self._files = Files(*map(os.path.abspath, files))  # the working directory may change
-        self._check_hostname = check_hostname
-        self._reloaded: ssl.SSLContext | None = None
-        self._seen: list[bytes] | str = _read(files)  # the contents, or why they are unreadable
-        self.loaded = dict(zip(self._files, self._seen))
+        self._server, self._check_hostname = server, check_hostname
+        contents = _read(files)
+        self._seen: list[bytes] | str = contents  # or why the files are unreadable
+        self._context = load_context(files, server, check_hostname)
+        self.loaded = dict(zip(self._files, contents))
         self.error: str | None = None
-        _configure(self, files, check_hostname)
         with _lock:
-            _contexts.add(self)
+            _endpoints.add(self)
 
-    def wrap_socket(  # type: ignore[override]
-        self, sock: socket.socket, server_side: bool = False, *, server_hostname: str | None = None
+    def wrap_socket(
+        self, sock: socket.socket, server_side: bool = False, server_hostname: str | None = None
     ) -> socket.socket:
         """Perform the handshake, and return a TLSSocket that owns `sock`."""
         self.refresh()
-        context = self._reloaded or self
-        return cast(socket.socket, TLSSocket(context, sock, server_side, server_hostname))
+        return cast(socket.socket, TLSSocket(self._context, sock, server_side, server_hostname))
 
     def refresh(self) -> None:
         """Load the files if they have changed. If they are invalid, keep the previous ones."""
@@ -65,8 +64,8 @@ class TLSContext(ssl.SSLContext):
             found = _contents(self._files)
             if found == self._seen or not self._reload(found):
                 return
-            # A node has several contexts for the same files, and only the first one logs.
-            logged = any(each._files == self._files and each._seen == found for each in _contexts)
+            # A node has several endpoints for the same files, and only the first one logs.
+            logged = any(each._files == self._files and each._seen == found for each in _endpoints)
             self._seen, error = found, self.error
         if logged:
             return
@@ -77,16 +76,16 @@ class TLSContext(ssl.SSLContext):
 
     def _reload(self, found: list[bytes] | str) -> bool:
         """Use the files or record their error. Return False if they changed during the attempt."""
-        context, problem = ssl.SSLContext(self.protocol), found if isinstance(found, str) else None
-        if problem is None:
+        context, problem = None, found
+        if isinstance(found, list):
             try:
-                _configure(context, self._files, self._check_hostname)
+                context = load_context(self._files, self._server, self._check_hostname)
             except ConfigError as error:
                 problem = str(error)
         if _contents(self._files) != found:
             return False
-        if isinstance(found, list) and problem is None:
-            self._reloaded, self.loaded, self.error = context, dict(zip(self._files, found)), None
+        if context is not None and isinstance(found, list):
+            self._context, self.loaded, self.error = context, dict(zip(self._files, found)), None
         else:
             self.error = (
                 f"cannot reload the TLS certificates, so the previous ones stay in use ({problem})"
@@ -95,34 +94,31 @@ class TLSContext(ssl.SSLContext):
         return True
 
 
-_contexts: weakref.WeakSet[TLSContext] = weakref.WeakSet()
-_lock = native_lock()  # guards _contexts and reloads
+_endpoints: weakref.WeakSet[TLSEndpoint] = weakref.WeakSet()
+_lock = native_lock()  # guards _endpoints and reloads
 
 
-def new_context(files: Files, server: bool, check_hostname: bool) -> TLSContext:
-    """Load the files. Raises ConfigError."""
-    context = TLSContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-    context.load(files, check_hostname and not server)
-    return context
-
-
-def refreshed_contexts() -> list[TLSContext]:
-    """Refresh all contexts of this process, and return them."""
+def refreshed_endpoints() -> list[TLSEndpoint]:
+    """Refresh all endpoints of this process, and return them."""
     with _lock:
-        contexts = list(_contexts)
-    for context in contexts:
-        context.refresh()
-    return contexts
+        endpoints = list(_endpoints)
+    for endpoint in endpoints:
+        endpoint.refresh()
+    return endpoints
 
 
-def _configure(context: ssl.SSLContext, files: Files, check_hostname: bool) -> None:
+def load_context(files: Files, server: bool, check_hostname: bool) -> ssl.SSLContext:
+    """Return a context for mutual TLS 1.3. Raises ConfigError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname = check_hostname
+    context.check_hostname = check_hostname and not server
     context.verify_mode = ssl.CERT_REQUIRED
-    if context.protocol == ssl.PROTOCOL_TLS_SERVER:
-        context.num_tickets = 0  # clients do not resume sessions
+    if server:  # clients send no close_notify
+        context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
+    _read(files)  # OpenSSL does not report which file is unreadable
     _use("ca", files.ca, context.load_verify_locations, files.ca)
     _use("key", files.key, context.load_cert_chain, files.cert, files.key, _no_password)
+    return context
 
 
 def _contents(files: Files) -> list[bytes] | str:
