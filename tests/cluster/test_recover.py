@@ -172,6 +172,7 @@ def test_recovery_that_is_killed_can_be_repeated(stopped, tmp_path):
     assert syncs > 3
 
 
+@pytest.mark.slow
 def test_removed_node_can_be_recovered(tmp_path):
     with Cluster(tmp_path, 1, timeout=TIMEOUT) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong").put("a", {})
@@ -194,6 +195,7 @@ def test_other_directories_are_rejected(tmp_path, capsys):
     assert files(tmp_path) == before and not (tmp_path / "missing").exists()
 
 
+@pytest.mark.slow
 def test_killed_follower_keeps_every_acknowledged_write(tmp_path, capsys):
     with Nodes(tmp_path) as nodes:
         nodes.start_all()
