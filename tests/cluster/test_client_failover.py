@@ -15,7 +15,7 @@ import velocity  # noqa: E402
 import velocity.aio  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.cluster.nodes import Nodes  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import ConfigError, UnavailableError  # noqa: E402
 
 pytestmark = pytest.mark.unsampled
@@ -52,7 +52,7 @@ def test_calls_at_a_removed_node_continue_on_another(tmp_path):
             first.cluster.remove_node("gone")
             eventually(lambda: gone._backend.node.left)
 
-        asyncio.run(in_tasks(addresses, remove))
+        run_async(in_tasks(addresses, remove))
         assert {name for name, call in calls.items() if not call(*clients[name])} == set()
         assert first["jobs"]["a"]["m"] == 1
         with pytest.raises(UnavailableError, match="'gone' has left"):

@@ -12,7 +12,7 @@ pytest.importorskip("pysyncobj")
 import velocity.aio  # noqa: E402
 from support.certificates import Authority  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 
 pytestmark = pytest.mark.unsampled
 
@@ -42,7 +42,7 @@ def test_tasks_share_a_connection_and_log_entries(tmp_path):
             assert cluster.nodes["n1"]._backend.server.clients <= 3
 
     with SecureCluster(tmp_path, 2, authority) as cluster:
-        asyncio.run(write(cluster.addresses["n1"]))
+        run_async(write(cluster.addresses["n1"]))
         assert sum(name == "jobs" for name, _ in cluster.agree()) == 401
         assert cluster.nodes["n2"]._backend.node.replica.applied[0] < 200
 

@@ -10,7 +10,7 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from velocity._core.errors import UnavailableError
 from velocity.py.runtime.forks import closed_on_fork
@@ -77,7 +77,7 @@ class Channel:
 
         They are its common name or, if it has none, its DNS subject alternative names.
         """
-        certificate = getattr(self.socket, "getpeercert", dict)() or {}
+        certificate: dict[str, Any] = getattr(self.socket, "getpeercert", dict)() or {}
         subject = [pair for part in certificate.get("subject", ()) for pair in part]
         common = [value for key, value in subject if key == "commonName"]
         return common or [
