@@ -49,6 +49,13 @@ OFTEN = {
     "seat_stays_empty": 4,
     "leader_removes_itself": 4,
     "seat_changes_hands_at_once": 65,
+    "queued_counts_as_applied": 1,
+    "quick_entry_overtakes": 1,
+    "log_cut_before_flush_ends": 1,
+    "checksum_of_another_position": 1,
+    "verdict_not_written": 1,
+    "verdict_ignored": 1,
+    "uncommitted_conflict_is_a_fork": 1,
 }
 
 

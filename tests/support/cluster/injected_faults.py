@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from velocity.py.cluster.raft.consensus import Consensus
+from velocity.py.cluster.raft.divergence import Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.membership import Membership
@@ -10,7 +11,7 @@ from velocity.py.cluster.raft.pre_vote import Election
 from velocity.py.cluster.raft.read_index import ReadIndex
 from velocity.py.cluster.raft.syncobj import Peer
 from velocity.py.simulation.disks import SimulatedStateMachine
-from velocity.py.simulation.site import SimulatedConsensus, SimulatedNode
+from velocity.py.simulation.site import ShortBacklog, SimulatedConsensus, SimulatedNode
 from velocity.py.simulation.world import World
 
 
@@ -23,10 +24,12 @@ class Parts:
             "ReadIndex": ReadIndex,
             "SnapshotTransfer": SnapshotTransfer,
             "Membership": Membership,
+            "Applier": ShortBacklog,
+            "Divergence": Divergence,
         }
-        self.election, self.read_index, self.snapshots, self.membership = (
-            type(name, (kind,), {}) for name, kind in parts.items()
-        )
+        components = tuple(type(name, (kind,), {}) for name, kind in parts.items())
+        self.election, self.read_index, self.snapshots, self.membership = components[:4]
+        self.applier, self.divergence = components[4:]
         self.consensus = type("Consensus", (SimulatedConsensus,), {})
         self.log = type("RaftLog", (RaftLog,), {})
         self.machine = type("Machine", (SimulatedStateMachine,), {})
@@ -36,12 +39,7 @@ class Parts:
             {"consensus": self.consensus, "log_type": self.log, "machine_type": self.machine},
         )
         self.world = type("World", (World,), {"site": site})
-        self.consensus.component_types = (
-            self.election,
-            self.read_index,
-            self.snapshots,
-            self.membership,
-        )
+        self.consensus.component_types = components
 
 
 def world_with(fault):
@@ -259,6 +257,52 @@ def session_forgotten(parts):
         return chunks
 
     parts.machine.snapshot = snapshot
+
+
+def queued_counts_as_applied(parts):
+    def advance(self):
+        ShortBacklog.advance(self)
+        self.c._SyncObj__raftLastApplied = self.queued
+
+    parts.applier.advance = advance
+
+
+def quick_entry_overtakes(parts):
+    def advance(self):
+        waiting, self.tasks = self.tasks, type(self.tasks)()
+        ShortBacklog.advance(self)
+        self.tasks = waiting + self.tasks
+
+    parts.applier.advance = advance
+
+
+def log_cut_before_flush_ends(parts):
+    def flush(self):
+        ShortBacklog.flush(self)
+        self.flushed = self.queued
+
+    parts.applier.flush = flush
+
+
+def checksum_of_another_position(parts):
+    parts.machine.checksum_at = lambda self, index: hash(tuple(sorted(self.disk.sums.items())))
+
+
+def verdict_not_written(parts):
+    parts.log.save_divergence = lambda self, state, reason: None
+
+
+def verdict_ignored(parts):
+    parts.divergence.declare = lambda self, state, reason: None
+
+
+def uncommitted_conflict_is_a_fork(parts):
+    def contradicted(self, m):
+        log, index = self.c.log, m["prevLogIdx"]
+        known = log.first_index <= index <= log.last_index
+        return index if known and log.term_at(index) != m["prevLogTerm"] else None
+
+    parts.divergence._contradicted_index = contradicted
 
 
 ALL = {

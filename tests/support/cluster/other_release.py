@@ -1,7 +1,7 @@
 """Runs `velocity` as a release with other cluster protocol versions.
 
-The first two arguments are the oldest and the newest version. From version 2 on, messages and
-entries are compressed, so that version 1 can read neither.
+The first two arguments are the oldest and the newest version. In versions beyond those of this
+release, messages and entries are compressed, so that this release can read neither.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _unpack = entries.unpack
 
 
 def pack_batch(entry):
-    return MARK + zlib.compress(entries.pack(entry))
+    return MARK + zlib.compress(entries.pack(entry._replace(version=entries.NEWEST_VERSION)))
 
 
 def unpack_entry(data):

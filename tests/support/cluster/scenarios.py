@@ -45,6 +45,7 @@ class Stage(World):
                 if site.node and name not in self.still:
                     site.node.membership.last_check = site.clock()  # no automatic changes
                     site.do(site.node.tick)
+                    site.apply(100)
             for packet in self.in_flight[:]:
                 sender, to, message = packet
                 if (sender, to) not in self.held and to not in self.still:
@@ -52,6 +53,7 @@ class Stage(World):
                     if self.sites[to].node:
                         self.sites[to].do(self.sites[to].node.receive, sender, dict(message))
                         self.sites[to].do(self.sites[to].node.tick)
+                        self.sites[to].apply(100)
             if until and until() or self.now >= end:
                 return
             self.now += 0.01
@@ -161,7 +163,7 @@ def ids_start_again(world):
     world.held = {("n1", "n3")}
     world._read(asker, "index")
     world.go(0.03)
-    asker.do(asker.node.compact)  # its state is on disk
+    asker.machine.flush()
     asker.crash()
     asker.start()
     packets = [packet for packet in world.in_flight if packet[2]["type"] == "granted"]
@@ -230,7 +232,7 @@ def old_term_acks(world):
     first = world.lead("n1")
     world.severed = world.links(["n1", "n2"], ["n3", "n4", "n5"])
     world.held = {("n2", "n1")}
-    for _ in range(9):
+    for _ in range(3):
         first.do(first.node.propose, REQUEST.pack(2, 1, 1, 1))
     world.go(0.02)
     late = [packet for packet in world.in_flight if packet[:2] == ("n2", "n1")]
@@ -308,7 +310,8 @@ def commit_with_snapshot(world):
     new = depose(world)
     for _ in range(6):
         world.put("n2")
-    new.do(new.node.compact)
+    new.do(new.node.compaction.start)
+    world.go(0.02)
     world.severed = set()
     world.go(0.3)
 

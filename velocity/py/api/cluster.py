@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import secrets
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -80,7 +81,8 @@ class Cluster:
 
         Raises:
             NotFoundError: The node is not a member of the cluster.
-            ConfigError: The node is not a voter, or there is no other voter.
+            ConfigError: The node is a learner or has diverged, there is no other voter, or the
+                leader runs release 0.1.0.
             UnavailableError: The node did not become the leader in time.
         """
         leader: str = self._ask("transfer", node_id)
@@ -91,9 +93,6 @@ class Cluster:
 
         Returns:
             One result for each member, ordered by node id.
-
-        Raises:
-            UnavailableError: The cluster has no leader, or its leader runs release 0.1.0.
         """
         return [ReplicaCheck(**known_fields(ReplicaCheck, each)) for each in self._ask("check")]
 
@@ -110,8 +109,8 @@ class Cluster:
             ConfigError: The node is the only voter, or runs release 0.1.0.
             UnavailableError: The node is unreachable, or there is no healthy leader.
         """
-        ticket = self._ask("resync", node_id)
-        while not self._ask("resynced", node_id, ticket):  # each call waits for a short time
+        ticket = secrets.randbits(62)
+        while not self._ask("resync", node_id, ticket):  # each call waits for a short time
             pass
 
     def on_change(self, callback: Callable[[Member], object]) -> None:

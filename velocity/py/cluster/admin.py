@@ -1,14 +1,18 @@
-"""Membership operations on a node, for `db.cluster` and for clients."""
+"""Administrative operations on a node, for `db.cluster` and for clients."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import asdict
 from typing import Any
 
-from velocity._core.errors import ConfigError, NotFoundError, QueryError
+from velocity._core.errors import ConfigError, NotFoundError, QueryError, UnavailableError
+from velocity._core.waiting import steady_clock
+from velocity.py.cluster import replicas
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.config.cluster import checked_name
+from velocity.py.server.deadline import bounded
 from velocity.py.wire.addresses import address_of
 
 
@@ -22,6 +26,9 @@ class ClusterAdmin:
             "add": self.add,
             "remove": self.remove,
             "leave": self.leave,
+            "transfer": self.transfer_leadership,
+            "check": self.check,
+            "resync": self.resync,
             "number": lambda: node.replica.members.cluster,  # the cluster ID
         }
 
@@ -78,14 +85,66 @@ class ClusterAdmin:
         members = self._node.replica.members
         if name in members.left:
             return
-        if name not in members.all:
-            raise NotFoundError(
-                f"node {name!r} is not a member of the cluster. Current members: "
-                f"{', '.join(members.all)}"
-            )
+        _check_member(name, members.all)
         if members.voters == (name,):
             raise ConfigError(f"cannot remove node {name!r}: it is the only voter of the cluster")
         self._node.change_membership("remove", name, {}, self._timeout)
 
     def leave(self) -> None:
         self.remove(self._node.name)
+
+    def transfer_leadership(self, name: str | None) -> str:
+        """Make `name` the leader, or any other healthy voter. Return the new leader."""
+        node = self._node
+        self._check_successor(name)
+        deadline, former = steady_clock() + bounded(self._timeout), None
+        while steady_clock() < deadline:
+            leader = node.leader
+            former = former or leader
+            if leader is not None:
+                if leader == name or (name is None and leader != former):
+                    return leader
+                if replicas.is_old(node, leader):
+                    raise ConfigError(
+                        f"cannot transfer leadership: the leader {leader!r} runs a release that "
+                        "does not support that. Upgrade it"
+                    )
+                node.request_change("lead", name or "", {"from": former})
+            node.pause()
+        successor = "no other voter became" if name is None else f"node {name!r} did not become"
+        raise UnavailableError(
+            f"{successor} the leader in time{node.transport.describe_errors()}. The new leader and "
+            "a majority of the voters must be running",
+            "unknown",
+        )
+
+    def _check_successor(self, name: str | None) -> None:
+        members = self._node.members
+        if name is None:
+            if len(members.voters) == 1:
+                raise ConfigError("cannot transfer leadership: the cluster has only one voter")
+            return
+        _check_member(name, members.all)
+        if name not in members.voters:
+            raise ConfigError(
+                f"the new leader must be a voter, got the learner {name!r}. Current voters: "
+                f"{', '.join(members.voters)}"
+            )
+        if self._node.reports().get(name, {}).get("state"):
+            raise ConfigError(f"node {name!r} has diverged and cannot lead. Resync it first")
+
+    def check(self) -> list[dict[str, Any]]:
+        return [asdict(each) for each in replicas.check(self._node, bounded(self._timeout))]
+
+    def resync(self, name: str, ticket: int) -> bool:
+        _check_member(name, self._node.members.all)
+        if type(ticket) is not int or not 0 <= ticket < 1 << 63:
+            raise QueryError(f"a resync ticket must be a 63-bit integer, got {ticket!r:.80}")
+        return replicas.resync(self._node, name, ticket, bounded(self._timeout))
+
+
+def _check_member(name: str, members: tuple[str, ...]) -> None:
+    if name not in members:
+        raise NotFoundError(
+            f"node {name!r} is not a member of the cluster. Current members: {', '.join(members)}"
+        )

@@ -29,6 +29,7 @@ class SimulatedLogStore:
         self.image = PersistentState(0, None, [LogEntry(b"", start, 0)], members)
         self.unsynced: list[Callable[[PersistentState], PersistentState]] = []
         self.step: Step = lambda: None
+        self.divergence = "", ""
 
     def _write(self, change: Callable[[PersistentState], PersistentState]) -> None:
         self.step()
@@ -39,6 +40,16 @@ class SimulatedLogStore:
 
     def save_vote(self, term: int, vote: str | None) -> None:
         self._write(lambda image: image._replace(term=term, vote=vote))
+
+    def load_divergence(self) -> tuple[str, str]:
+        return self.divergence
+
+    def save_divergence(self, state: str, reason: str) -> None:
+        def change(image: PersistentState) -> PersistentState:
+            self.divergence = state, reason
+            return image
+
+        self._write(change)
 
     def truncate_from(self, index: int) -> None:
         self._write(
@@ -147,6 +158,12 @@ class SimulatedStateMachine:
         self.unsynced.append((index, term, data, members))
         result = self.live.step(index, term, data, members)
         self.on_applied(index, term, data, members, result)
+
+    def is_quick(self, data: bytes | None) -> bool:
+        return data is None or REQUEST.unpack(data)[3] % 2 == 1
+
+    def checksum_at(self, index: int) -> int:
+        return hash((*sorted(self.live.sums.items()), *sorted(self.live.stamps.items())))
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         found = [

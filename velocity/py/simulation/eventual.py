@@ -143,6 +143,12 @@ class EventualStateMachine:
             self.merger.store()
         self.on_applied(index, term, data, members, None)
 
+    def is_quick(self, data: bytes | None) -> bool:
+        return data is None
+
+    def checksum_at(self, index: int) -> None:
+        """Not used: eventual collections differ while writes are on their way."""
+
     def last_entry_for(self, document: Any, rows: Sequence[LogEntry]) -> None:
         """Not used: eventual reads are local."""
 
@@ -294,6 +300,9 @@ class EventualWorld(World):
 
     def _read(self, site: SimulatedNode, mode: str) -> None:
         """Do nothing: eventual reads are local, and EventualStateMachine.write checks them."""
+
+    def _corrupt_and_rebuild(self) -> None:
+        """Do nothing: eventual collections have no checksum."""
 
     def _converged(self) -> bool:
         waiting = 0

@@ -27,6 +27,7 @@ class Invariants:
         self.chosen: dict[int, Any] = {}  # by index: term, data, members, result
         self.committed: dict[int, tuple[int, int]] = {}  # by index: entry term, committing term
         self.commit = 1
+        self.corrupt: set[str] = set()  # the nodes that may be found to have diverged
         self.leaders: dict[int, str] = {}  # by term
         self.completed_index = 1  # the highest log index that a completed operation has observed
         self.completed_by_key: Counter[int] = Counter()  # the same for the last change of each key
@@ -126,6 +127,11 @@ class Invariants:
             entry_term = log.term_at(index) if index >= log.first_index else self.chosen[index][0]
             self.committed[index] = entry_term, term
             self.commit = index
+
+    def check_verdict(self, site: SimulatedNode) -> None:
+        """Check that only a corrupt node is found to have diverged."""
+        if site.node and site.node.divergence.state and site.name not in self.corrupt:
+            raise InvariantViolation(f"false alarm on {site.name}: {site.node.divergence.reason}")
 
     def check_convergence(self, sites: dict[str, SimulatedNode]) -> None:
         """Check that every member's state equals the log applied exactly once."""

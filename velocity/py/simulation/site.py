@@ -6,6 +6,7 @@ import random
 from collections.abc import Callable
 from typing import Any
 
+from velocity.py.cluster.raft.applier import Applier
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
@@ -16,7 +17,15 @@ class Crashed(Exception):
     """The node's process crashes at this point."""
 
 
+class ShortBacklog(Applier):
+    backlog_entries = 6
+
+
 class SimulatedConsensus(Consensus):
+    component_types = tuple(  # type: ignore[assignment]
+        ShortBacklog if each is Applier else each for each in Consensus.component_types
+    )
+
     def __dir__(self) -> list[str]:
         return []  # skips pysyncobj's search for replicated methods at each start
 
@@ -36,6 +45,7 @@ class SimulatedNode:
         self.speed = world.random.uniform(0.96, 1.04)  # clock rate
         self.offset = world.random.uniform(0, 1000)
         self.paused_until = 0.0
+        self.stalled_until = 0.0  # the applying thread is busy with a long task
         self.held: list[Any] = []  # messages that arrived during a pause
         self.stopped = False  # removed and stopped permanently
 
@@ -62,6 +72,13 @@ class SimulatedNode:
             self.world.size,
         )
 
+    def apply(self, count: int) -> None:
+        """Let the applying thread run up to `count` tasks."""
+        for _ in range(count):
+            if self.node and self.node.applier.tasks and self.stalled_until <= self.world.now:
+                self.do(self.node.applier.run_next)
+                self.world.count["delayed tasks"] += 1
+
     def _send(self, to: str, message: dict[str, Any]) -> None:
         self.step()
         self.world.send(self.name, to, message)
@@ -85,4 +102,5 @@ class SimulatedNode:
             self.crash()
             return None
         self.world.check_leader(self)
+        self.world.check_verdict(self)
         return result

@@ -3,12 +3,14 @@
 A node can crash at any write or message and lose any suffix of its unsynced data. Messages are
 dropped, duplicated, reordered and delayed. Links fail in one direction, nodes pause, clocks drift
 and jump, and all nodes restart at once. Logs are compacted and snapshots installed. Members are
-added and removed, and leadership is transferred.
+added, removed and rebuilt, and leadership is transferred. Entries and snapshots are applied with a
+delay. At the end one replica is corrupted, which the cluster must detect and repair.
 """
 
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from typing import Any
 
 from velocity.py.cluster.raft.members import Members
@@ -17,7 +19,7 @@ from velocity.py.simulation.disks import REQUEST, InvariantViolation
 from velocity.py.simulation.invariants import Invariants, pick
 from velocity.py.simulation.site import SimulatedNode
 
-FAULTS = ("crash", "partition", "pause", "jump", "power")
+FAULTS = ("crash", "partition", "pause", "jump", "power", "stall", "resync")
 CLIENTS = 6
 KEYS = 4
 
@@ -27,6 +29,8 @@ class FastTiming(Timing):
     election_timeout_max = 0.6
     quorum_timeout = 0.7
     failure_timeout = 1.0
+    report_interval = 0.2
+    dispute_timeout = 1.6
 
 
 class World(Invariants):
@@ -63,6 +67,7 @@ class World(Invariants):
         for _ in range(steps):
             self._act()
         self._finish()
+        self._corrupt_and_rebuild()
 
     # --- the network ---
 
@@ -93,6 +98,7 @@ class World(Invariants):
         site.do(site.node.receive, sender, dict(message))
         if site.node and self.random.random() < 0.4:
             site.do(site.node.tick)
+            site.apply(self.random.randrange(3))
 
     # --- events ---
 
@@ -117,6 +123,7 @@ class World(Invariants):
                 self.in_flight += site.held
                 site.held = []
                 site.do(site.node.tick)  # type: ignore[union-attr]
+                site.apply(self.random.randrange(8))
         elif roll < 0.95:
             if site := self._pick():
                 self._request(site, roll)
@@ -143,7 +150,7 @@ class World(Invariants):
         elif roll < 0.94:
             self._read(site, self.random.choice(self.modes))
         else:
-            site.do(site.node.compact, self.random.randrange(8))
+            site.do(site.node.compaction.start, self.random.randrange(8))
             self.count["log compactions"] += 1
 
     def _write(self, site: SimulatedNode) -> None:
@@ -213,6 +220,11 @@ class World(Invariants):
             site.crash_countdown = choose.randrange(1, 15)
         elif site and kind == "pause":
             self.pause(site, choose.choice([0.05, 0.3, 0.4, 0.5, 0.6, 1, 2]))
+        elif site and kind == "stall":
+            site.stalled_until = self.now + choose.choice([0.1, 0.5, 2])
+        elif site and site.node and kind == "resync":
+            site.do(site.node.divergence.on_resync_request, choose.getrandbits(62))
+            self.count["resync requests"] += 1
         elif site and kind == "jump":
             site.offset += choose.uniform(-1, 4)
             self.count["clock jumps"] += 1
@@ -237,25 +249,54 @@ class World(Invariants):
         for name in self.removed:
             self._stop(name)
         for site in self.sites.values():
-            site.crash_countdown, site.paused_until = 0, 0.0
+            site.crash_countdown, site.paused_until, site.stalled_until = 0, 0.0, 0.0
             self.in_flight += site.held
             if not site.node and not site.stopped:
                 site.start()
+        self._run_until(
+            self._converged,
+            "the cluster did not converge, or left a voter slot empty, after all faults ended",
+        )
+        self.count["snapshots"] = sum(site.machine.installed for site in self.sites.values())
+        self.check_convergence(self.sites)
+
+    def _run_until(self, condition: Callable[[], bool], violation: str) -> None:
+        """Run without faults until the condition holds."""
         for _ in range(1500):
             self.now += 0.02
             for site in self.sites.values():
                 if site.node:
                     site.do(site.node.tick)
+                    site.apply(100)
             for _ in range(len(self.in_flight)):
                 self._deliver(any_order=False)
-            if self._converged():
-                break
-        else:
-            raise InvariantViolation(
-                "the cluster did not converge, or left a voter slot empty, after all faults ended"
-            )
-        self.count["snapshots"] = sum(site.machine.installed for site in self.sites.values())
+            if condition():
+                return
+        raise InvariantViolation(violation)
+
+    def _corrupt_and_rebuild(self) -> None:
+        """Change one replica outside the log. That node must stop serving until it is rebuilt."""
+        voters = self.members.voters
+        if len(voters) < 3:  # the others are no majority
+            return
+        site = self.sites[self.random.choice(self.members.all)]
+        site.machine.flush()
+        site.machine.live.sums[KEYS] = site.machine.disk.sums[KEYS] = 1  # no client has this key
+        self.corrupt = {site.name}
+        assert site.node is not None
+        site.node.checksums.reset(site.machine.applied[0])
+        self._run_until(
+            lambda: bool(site.node and site.node.divergence.state and not site.node.is_leader),
+            f"the corrupt replica of {site.name} was not detected, or remained the leader",
+        )
+        site.crash()
+        site.start()
+        if not site.node.divergence.state:
+            raise InvariantViolation(f"{site.name} forgot that it has diverged")
+        site.node.divergence.on_resync_request(1)
+        self._run_until(self._converged, f"{site.name} was not rebuilt")
         self.check_convergence(self.sites)
+        self.count["rebuilt replicas"] += 1
 
     def _converged(self) -> bool:
         for site in self.sites.values():
@@ -269,5 +310,9 @@ class World(Invariants):
                 names = members.all
                 if len(members.voters) != min(self.size, len(names)):
                     return False
-                return all(self.sites[name].machine.applied[0] == self.commit for name in names)
+                return all(map(self._is_up_to_date, names))
         return False
+
+    def _is_up_to_date(self, name: str) -> bool:
+        node = self.sites[name].node
+        return bool(node and node.raftLastApplied == self.commit and not node.divergence.stopped)

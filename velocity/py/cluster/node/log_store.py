@@ -98,6 +98,13 @@ class EngineLogStore:
     def save_vote(self, term: int, vote: str | None) -> None:
         self._change_base({"term": term, "vote": vote})
 
+    def load_divergence(self) -> tuple[str, str]:
+        state, reason = self._log[BASE].get("diverged", ("", ""))
+        return state, reason
+
+    def save_divergence(self, state: str, reason: str) -> None:
+        self._change_base({"diverged": [state, reason]})
+
     def truncate_from(self, index: int) -> None:
         self._remove(index, self._last)
         self._last = index - 1

@@ -2,41 +2,48 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import random
 import shutil
 import threading
 import time
-from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.api.methods import METHODS
+from velocity.py.cluster.node.clock import ClusterClock
+from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.log_store import EngineLogStore
+from velocity.py.cluster.node.machine import NodeStateMachine
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.transport import Transport
-from velocity.py.cluster.raft.consensus import ENTRY_MAX, Consensus
+from velocity.py.cluster.raft.consensus import DATA, ENTRY_MAX, Consensus
+from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.versions import check_version, supported_versions
-from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
+from velocity.py.server.deadline import bounded
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
 from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
-TICK_INTERVAL = 0.01  # maximum seconds between ticks, unless the node is idle
 TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
 RETAINED_ENTRIES = 10_000  # kept after log compaction, for lagging followers
 RETAINED_BYTES = 64 << 20  # limit on their size, since they are also in memory
+# The most that the log retains for a follower that is catching up from a snapshot.
+CATCH_UP_ENTRIES, CATCH_UP_BYTES = 1_000_000, 1 << 30
+COMPACTION_RETRY = 1.0  # seconds between two log compactions while entries must be retained
+CLOCK_INTERVAL = 0.25  # seconds between two updates of the cluster's time
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
 EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
@@ -45,7 +52,7 @@ class NodeFailedError(UnavailableError, DatabaseClosedError):
     """The node has stopped after a local failure, such as a full disk. Others may continue."""
 
 
-class Node:
+class Node(Driver):
     def __init__(
         self, cluster: ClusterConfig, data_dir: str, voters: int, settings: dict[str, Any]
     ) -> None:
@@ -54,26 +61,22 @@ class Node:
         `voters` is the maximum number of voters. `settings` are Config arguments for the replicated
         engines.
         """
+        super().__init__()
         self.name = cluster.node_id
         empty = Members(version=supported_versions()[0])
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (empty, 0)
-        self._driver_wakeup, self._helper_wakeup = Wait(), Wait()
+        self._helper_wakeup = Wait()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
-        self._inbox: deque[tuple[Callable[..., Any], tuple[Any, ...]]] = deque()
         self._task_writes: dict[Any, list[Call]] = {}  # by event loop
-        self._drive_lock = threading.RLock()  # held by the thread that is driving Raft
-        self._work_pending = False  # work has arrived since the current step began
-        self._last_tick = 0.0
-        self._idle = False  # only heartbeats are due
-        self._stopped: str | None = None  # the reason
         self.failure: str | None = None  # the reason, if the stop was not requested
         self.on_failure: Callable[[], object] = int  # called after such a stop
         self._members_changed = threading.Condition()
         self._known_members: tuple[Members, Members] | None = None  # latest and committed
-        # The entries and bytes that remained after the last log compaction.
-        self._retained = RETAINED_ENTRIES, RETAINED_BYTES
+        self._next_compaction = 0.0
+        self._mismatched: list[str] = []  # the peers in the last warning about checksums
+        self._serving = True  # as of the last tick
         self.divergence: str | None = None  # why the replica cannot be trusted
         self.left = False  # this node has been removed from the cluster
         self._directories = [
@@ -83,20 +86,24 @@ class Node:
         try:
             log = RaftLog(self._log_store)
             check_version(log.latest_members()[1].version)
-            self.state = DocumentStateMachine(
-                data_dir, settings, self.name, members, start, self.writes.on_applied
+            self.state = NodeStateMachine(
+                data_dir, settings, self.name, members, start, self._on_applied
             )
         except BaseException:
             self._log_store.close()
             raise
         self.replica = self.state.replica
+        self._start(cluster, log, voters)
+
+    def _start(self, cluster: ClusterConfig, log: RaftLog, voters: int) -> None:
+        self._clock = ClusterClock(self.name, self._last_stamp)
         self.peers = Peers(
             cluster, self._log_store.number, lambda: self.replica.members, steady_clock
         )
         self.transport = Transport(
             self.name,
             cluster.tls,
-            self.peers.hello,
+            self._hello,
             self.peers.negotiate_version,
             on_removed=lambda: self._enqueue(self._on_removed),
         )
@@ -108,26 +115,21 @@ class Node:
             steady_clock,
             random.Random(),
             max_voters=voters,
+            stamp=lambda data: with_time(data, self.now()),
         )
+        self.checksums = self._consensus.checksums
         self._consensus.membership.node_info[self.name] = self.peers.info
         # Whether this node is known to have every acknowledged write, so a read needs no barrier.
         self.can_read_locally: Callable[[], bool] = self._consensus.read_index.can_read_locally
         self.joined = bool(self.members.all)
-        self._threads = [
-            threading.Thread(target=self._run_driver, name="velocity-node", daemon=True),
-            threading.Thread(target=self._run_helper, name="velocity-helper", daemon=True),
-        ]
-        for thread in self._threads:
-            thread.start()
+        self._update_serving()
+        self._update_clock()
+        self._start_threads(self._run_helper)
 
     def close(self) -> None:
         """Stop the node without leaving the cluster. Idempotent."""
         self._stop("the database is closed")
-        for thread in self._threads:
-            if thread is not threading.current_thread():
-                thread.join()
-        with self._drive_lock:
-            pass  # wait for a step that another thread may have just begun
+        self._join_threads()
         self.transport.close()
         self.state.close()
         self._log_store.close()
@@ -143,10 +145,18 @@ class Node:
         Raises PeerRejectedError.
         """
         version = self.peers.accept_peer(self.members, hello)
+        wall, agreed = hello.get("time"), hello.get("cluster_time")
+        if type(wall) is int:  # older releases send neither
+            self._clock.record(hello["from"], wall, agreed if type(agreed) is int else None)
+            self._update_clock()
         node_info = self._consensus.membership.node_info
         self._enqueue(node_info.__setitem__, hello["from"], hello["about"])
         self._enqueue(self._update_peers)
         return version
+
+    def _hello(self) -> dict[str, Any]:
+        times = {"time": time.time_ns(), "cluster_time": self._clock.agreed_time()}
+        return {**self.peers.hello(), **times}
 
     def add_addresses(self, addresses: dict[str, str]) -> None:
         """Record the addresses of the members, on a node that has no configuration yet."""
@@ -157,15 +167,18 @@ class Node:
         if peer in self.replica.members.left:
             # The peer reconnects, and learns of its removal in the handshake.
             raise FrameError(f"node {peer!r} has left the cluster")
-        self.peers.record_message(peer, message.get("time"))
-        if message["type"] != "alive" and self._stopped is None:
+        wall = message.get("time")
+        self.peers.record_message(peer, wall)
+        if wall is not None:  # a plain keepalive
+            self._clock.record(peer, wall)
+        elif self._stopped is None:
             self._inbox.append((self._consensus.receive, (peer, message)))
             if not self._can_wait(message):
                 self._drive(wait=False, full_tick=message["type"] != "append_entries")
 
     def _can_wait(self, message: dict[str, Any]) -> bool:
-        """Whether a message can wait for the next tick: it acknowledges only committed entries."""
-        return bool(
+        """Whether a message is a report, or acknowledges only committed entries."""
+        return message["type"] == "alive" or bool(
             message["type"] == "next_node_idx"
             and message["success"]
             and message["next_node_idx"] <= self._consensus.raftCommitIndex + 1
@@ -188,11 +201,11 @@ class Node:
 
     def now(self) -> int:
         """Return the cluster's time in ns since 1970."""
-        return time.time_ns()
+        return self._clock.now()
 
     def check_serving(self) -> None:
         """Raise UnavailableError if this node must not serve replicated data."""
-        if self.left or self.divergence:
+        if self.left or not self._serving:
             raise self.unavailable("not-applied")
 
     def lags(self) -> dict[str, float]:
@@ -208,20 +221,54 @@ class Node:
         _, chunks = self._consensus.snapshots.incoming
         return self.replica.applied, len(chunks or ())
 
+    def info_of(self, name: str) -> dict[str, Any]:
+        """Return a member's info from its last handshake, or else from the configuration."""
+        return self._consensus.membership.node_info.get(name) or self.members.info.get(name, {})
+
+    def reports(self) -> dict[str, dict[str, Any]]:
+        """Return the checksum reports of this node and of the peers that are sending them."""
+        return {**self.checksums.recent(), self.name: self.checksums.report()}
+
+    @contextlib.contextmanager
+    def comparing(self) -> Iterator[int]:
+        """Request the members' checksums at the newest committed position, and yield it."""
+        reports = self.checksums.recent().values()
+        own = 0 if self._consensus.divergence.forked else self._consensus.raftCommitIndex
+        index = max([own, *(each["wanted"][0] for each in reports if not each["state"])])
+        self.checksums.wanted.append(index)
+        self._enqueue(self.checksums.report_soon)
+        try:
+            yield index
+        finally:
+            self.checksums.wanted.remove(index)
+
+    def request_resync(self, name: str, ticket: int) -> None:
+        """As Divergence.request_resync."""
+        self._enqueue(self._consensus.divergence.request_resync, name, ticket)
+
+    def request_change(self, action: str, name: str, info: dict[str, Any]) -> None:
+        """As Membership.request_change."""
+        self._enqueue(self._consensus.membership.request_change, action, name, info)
+
+    def pause(self) -> None:
+        """Wait briefly before a request is repeated. Raises DatabaseClosedError."""
+        self._check_running()
+        with self._members_changed:
+            self._members_changed.wait(RETRY_INTERVAL / 5)
+
     def change_membership(
         self, action: str, name: str, info: dict[str, Any], timeout: float
     ) -> None:
         """Add or remove a member, and wait until the change is applied. Raises UnavailableError."""
-        deadline = steady_clock() + timeout
+        deadline = steady_clock() + bounded(timeout)
         while (name in self.replica.members.all) != (action == "add"):
             if action == "remove" and name == self.name and self.left:
                 return
             self._check_running()
             if steady_clock() > deadline:
                 raise self.unavailable("unknown")
-            self._enqueue(self._consensus.membership.request_change, action, name, info)
-            with self._members_changed:
-                self._members_changed.wait(RETRY_INTERVAL / 5)
+            self.request_change(action, name, info)
+            self.pause()
 
     def write(self, payload: bytes, timeout: float) -> Reply:
         """Replicate a call through the log, and return its result or raise its error.
@@ -254,7 +301,8 @@ class Node:
         The caller must then wake the driver or call `drive_if_pending`.
         """
         queue.waiting.extend(calls)
-        if self.left or self._stopped is not None:  # a later stop fails the calls itself
+        # A later stop fails the calls itself.
+        if self.left or not self._serving or self._stopped is not None:
             queue.fail(calls)
 
     def drive_if_pending(self) -> None:
@@ -284,6 +332,8 @@ class Node:
         try:
             self._wait_for_barrier(count, timeout)
         except UnavailableError:
+            if self.failure or self.left or not self._serving:
+                raise
             raise UnavailableError(
                 f"node {self.name!r}: the write is committed on a majority, but fewer than "
                 f"quorum_size={count} nodes acknowledged it in "
@@ -297,10 +347,6 @@ class Node:
         self.submit(self.reads, call)
         self._driver_wakeup.end()
         _wait_for(call, self.reads, timeout)
-
-    def _enqueue(self, call: Callable[..., Any], *values: Any) -> None:
-        self._inbox.append((call, values))
-        self._driver_wakeup.end()
 
     def _check_running(self) -> None:
         if self._stopped is not None:
@@ -317,6 +363,10 @@ class Node:
             return self.failure
         if self.left:
             return f"node {self.name!r} has left its cluster. Connect to a current member"
+        if self.divergence:
+            return self.divergence
+        if not self._serving:
+            return f"node {self.name!r} is being rebuilt from a snapshot. Use another node"
         leader, voters = self.leader, ", ".join(self.members.voters) or "not known yet"
         reason = f"no reply from the leader {leader!r}" if leader else "the cluster has no leader"
         return (
@@ -324,23 +374,14 @@ class Node:
             f"voters ({voters}) must be running and able to reach each other"
         )
 
-    # --- driving Raft: on the driver thread, or on a thread that delivers a message ---
-
-    def _run_driver(self) -> None:
-        while self._stopped is None:
-            interval = self._consensus.timing.heartbeat if self._idle else TICK_INTERVAL
-            if (
-                self._driver_wakeup.wait(interval)
-                or steady_clock() > self._last_tick + TICK_INTERVAL / 2
-            ):
-                self._drive(wait=True)
+    # --- the helper thread ---
 
     def _run_helper(self) -> None:
         """Serve reads and enforce deadlines for tasks and clients, which have no waiting thread.
 
         This continues while the driver is blocked on the disk.
         """
-        last_check = 0.0
+        last_check = last_update = 0.0
         while self._stopped is None:
             self._helper_wakeup.wait(TIMEOUT_CHECK_INTERVAL)
             self.reads.serve()
@@ -349,66 +390,112 @@ class Node:
                 for queue in (self.writes, self.reads):
                     queue.line.wake_next()  # in case a thread died before waking the next one
                     queue.fail([c for c in queue.calls() if c.deadline < now and not c.answered])
+            if now >= last_update + CLOCK_INTERVAL:
+                last_update = now
+                self._update_clock()
         if self.failure:
             self.transport.close()  # so that the peers consider this node dead
             self.on_failure()
 
-    def _drive(self, wait: bool, full_tick: bool = True) -> None:
-        """Run one step of Raft.
+    def _update_clock(self) -> None:
+        self._clock.update(self.members.voters)
 
-        Without `wait`, the work is left to the driver if another thread holds the lock. Without
-        `full_tick`, and if no local call is waiting, entries are only persisted and acknowledged.
-        The next tick applies them together.
-        """
-        self._work_pending = True
-        if self._drive_lock.acquire(blocking=wait):
-            try:
-                self._step(full_tick)
-                calls = self.writes.busy or self.reads.busy
-                was_idle, self._idle = self._idle, not calls and self._consensus.is_idle()
-            finally:
-                self._drive_lock.release()
-            if self._work_pending or (was_idle and not self._idle):
-                self._driver_wakeup.end()
+    def _last_stamp(self) -> int:
+        """Return the time of the newest entry in the log, or 0."""
+        commands = (entry.command for entry in reversed(self._consensus.log.entries))
+        return next((unpack(each[1:]).time for each in commands if each[:1] == DATA), 0)
 
-    def _step(self, full_tick: bool) -> None:
-        self._work_pending = False
-        if self._stopped is not None:
+    # --- driving Raft: on any thread that holds the drive lock ---
+
+    def _has_calls(self) -> bool:
+        return self.writes.busy or self.reads.busy
+
+    def _tick(self) -> None:
+        if self.left:
             return
-        try:
-            for _ in range(len(self._inbox)):
-                call, values = self._inbox.popleft()
-                call(*values)
-            if self.left:
-                return
-            if not (full_tick or self.writes.busy or self.reads.busy):
-                self._consensus.persist()
-                return
-            self._last_tick = steady_clock()
-            self.reads.request_barriers(self._consensus)
-            if not self.writes.waiting and self.replica.has_expired() and self._consensus.is_leader:
-                self.writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))
-            for _ in range(2):  # applied entries free slots for more proposals
-                self.writes.propose(self._consensus, self.replica)
-                self._consensus.tick()
-                if not self.writes.is_due():
-                    break
-            if (self.members, self.replica.members) != self._known_members:
-                self._update_peers()
-            self._compact_log()
-        except Exception as error:
-            logger.exception("node %s is stopping because of an error", self.name)
-            self.failure = (
-                f"node {self.name!r} has stopped: {error}. Fix the cause and restart the node"
+        self.reads.request_barriers(self._consensus)
+        for _ in range(2):  # applied entries free slots for more proposals
+            self._propose()
+            self._consensus.tick()
+            if not self.writes.is_due() or self._consensus.applier.tasks:
+                break
+        if (self.members, self.replica.members) != self._known_members:
+            self._update_peers()
+        self._update_serving()
+        self._compact_log()
+
+    def _propose(self) -> None:
+        """Propose the waiting calls, unless the replica that this reads is being changed."""
+        consensus, writes = self._consensus, self.writes
+        if not (writes.busy or consensus.is_leader) or not consensus.divergence.trusted:
+            return
+        if self._apply_lock.acquire(blocking=False):
+            try:
+                if consensus.is_leader and not writes.waiting and self._expiry_is_due():
+                    writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))
+                writes.propose(consensus, self.replica)
+            finally:
+                self._apply_lock.release()
+
+    def _expiry_is_due(self) -> bool:
+        # A backlog may already contain the entry that removes the documents.
+        return not self._consensus.applier.tasks and self.replica.has_expired()
+
+    def _on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
+        if self._consensus.divergence.trusted:  # otherwise the calls fail as `unknown`
+            self.writes.on_applied(batch, replies)
+
+    def _on_error(self, error: Exception) -> None:
+        logger.error("node %s is stopping because of an error", self.name, exc_info=error)
+        self.failure = (
+            f"node {self.name!r} has stopped: {error}. Fix the cause and restart the node"
+        )
+        self._stop(self.failure)
+
+    def _update_serving(self) -> None:
+        """Stop or resume serving replicated data, if the node has diverged or has been rebuilt."""
+        divergence = self._consensus.divergence
+        if self.checksums.unresolved != self._mismatched:
+            self._mismatched = self.checksums.unresolved
+            if self._mismatched:
+                logger.warning(
+                    "the replica of node %s differs from that of %s, and no checksum has a "
+                    "majority. Start or upgrade the other voters, and run `velocity cluster check`",
+                    self.name,
+                    ", ".join(self._mismatched),
+                )
+        if self._serving and not divergence.stopped:
+            return
+        was_serving, self._serving = self._serving, not divergence.stopped
+        before = self.divergence
+        if not divergence.state:
+            self.divergence = None
+        else:
+            self.divergence = (
+                f"node {self.name!r} has diverged from its cluster and does not serve replicated "
+                f"data: {divergence.reason}. Rebuild it with `velocity cluster resync {self.name}`"
             )
-            self._stop(self.failure)
+            if self.divergence != before:
+                logger.error("%s", self.divergence)
+        if self._serving:
+            logger.warning("node %s serves replicated data again", self.name)
+        elif was_serving:
+            self._fail_pending()
 
     def _compact_log(self) -> None:
-        """Compact the log each time it has grown by the retained amount."""
-        log, (count, size) = self._consensus.log, self._retained
-        if len(log.entries) > count + RETAINED_ENTRIES or log.size > size + RETAINED_BYTES:
-            self._consensus.compact(min(RETAINED_ENTRIES, log.count_within(RETAINED_BYTES)))
-            self._retained = max(len(log.entries), RETAINED_ENTRIES), max(log.size, RETAINED_BYTES)
+        """Compact the log once it has twice the retained amount."""
+        consensus, log = self._consensus, self._consensus.log
+        if len(log.entries) <= 2 * RETAINED_ENTRIES and log.size <= 2 * RETAINED_BYTES:
+            return
+        if consensus.compaction.target or steady_clock() < self._next_compaction:
+            return
+        too_large = log.size > CATCH_UP_BYTES
+        consensus.compaction.start(
+            min(RETAINED_ENTRIES, log.count_within(RETAINED_BYTES)),
+            log.count_within(CATCH_UP_BYTES) if too_large else CATCH_UP_ENTRIES,
+        )
+        if consensus.snapshots.needed or consensus.applier.is_full():
+            self._next_compaction = steady_clock() + COMPACTION_RETRY
 
     def _update_peers(self) -> None:
         """Connect to the current members, and wake the threads that wait for a change."""
@@ -431,8 +518,7 @@ class Node:
         self._fail_pending()
 
     def _stop(self, reason: str) -> None:
-        self._stopped = self._stopped or reason
-        self._driver_wakeup.end()
+        super()._stop(reason)
         self._helper_wakeup.end()
         self._fail_pending()
 
@@ -444,7 +530,7 @@ class Node:
 
 def _wait_for(call: Call, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
     """Wait for the reply to a thread's call, and return or raise it."""
-    if not queue.line.wait(call.request, timeout):
+    if not queue.line.wait(call.request, bounded(timeout)):
         queue.fail([call])
     if type(call.reply) is Failure:
         raise call.reply.error

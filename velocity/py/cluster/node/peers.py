@@ -147,6 +147,10 @@ class Peers:
     def any_alive(self) -> bool:
         return any(self._clock() - heard < DEAD_AFTER for heard in list(self._last_heard.values()))
 
+    def may_be_running(self, name: str) -> bool:
+        """Whether a peer has not been silent for long, or this node has only just started."""
+        return self._clock() - self._last_heard.get(name, self._started) < SUSPECT_AFTER
+
     def addresses(self, members: Members) -> dict[str, str]:
         """Return the addresses of the other nodes.
 

@@ -1,7 +1,7 @@
 """The queue of a node's linearizable reads.
 
 Reads that wait at the same time share one read barrier, which is requested after the last of them
-has arrived.
+has arrived. Only without a live leader does each document of a quorum collection need its own.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ class ReadQueue:
         self.waiting: deque[Call] = deque()
         self._lock = threading.Lock()  # held to remove calls from `waiting`
         self._requested: dict[int, list[Call]] = {}  # by barrier number
+        self._shared: set[int] = set()  # the barriers that depend on the leader
         self._ready: deque[list[ServedRead]] = deque()
         self._replies = Replies(int)
         self.line = self._replies.line
@@ -54,27 +55,40 @@ class ReadQueue:
         for call in calls:
             with self._lock, contextlib.suppress(ValueError):  # it already has a barrier
                 self.waiting.remove(call)
-        self._replies.deliver(calls, [Failure(self._error_for("not-applied")) for _ in calls])
+        # A wait for acknowledgements follows a write that has been applied.
+        outcomes = ["unknown" if type(call.payload) is int else "not-applied" for call in calls]
+        self._replies.deliver(calls, [Failure(self._error_for(each)) for each in outcomes])
 
     def request_barriers(self, consensus: Consensus) -> None:
         """Request barriers for new reads, and cancel those of answered reads. Driver only."""
         if not self.waiting and not self._requested:
             return
-        is_leader, read_index = consensus.is_leader, consensus.read_index
+        read_index = consensus.read_index
+        has_leader = consensus.leader is not None and consensus.election.has_live_leader()
         by_key: defaultdict[Any, list[Call]] = defaultdict(list)
         with self._lock:
             for number, calls in list(self._requested.items()):
                 if all(call.answered for call in calls):
                     del self._requested[number]
+                    self._shared.discard(number)
                     read_index.cancel(number)
+            while self._shared and not has_leader:
+                self._requeue_quorum_reads(self._requested[self._shared.pop()])
             for _ in range(len(self.waiting)):
                 call = self.waiting.popleft()
-                key = None if is_leader and type(call.payload) is not int else call.payload
+                key = None if has_leader and type(call.payload) is not int else call.payload
                 by_key[key].append(call)
             for key, calls in by_key.items():
                 mode = "lease" if key is None else "copies" if type(key) is int else "quorum"
                 number = read_index.read(partial(self._on_barrier, calls), mode, key)
                 self._requested[number] = calls
+                if key is None:
+                    self._shared.add(number)
+
+    def _requeue_quorum_reads(self, calls: list[Call]) -> None:
+        """Take the reads that need no leader from a barrier that is waiting for one."""
+        self.waiting.extend(c for c in calls if c.payload is not None and not c.answered)
+        calls[:] = [call for call in calls if call.payload is None]
 
     def _on_barrier(self, calls: list[Call]) -> None:
         self._replies.deliver([call for call in calls if type(call) is Call], repeat(None))

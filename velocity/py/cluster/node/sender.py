@@ -80,5 +80,5 @@ class Sender:
             except DatabaseClosedError:
                 raise
             except UnavailableError:  # merges are idempotent
-                continue
+                self._stopping.wait(PERIOD_MAX)  # a diverged node fails the call at once
         return False

@@ -4,8 +4,8 @@ pysyncobj provides candidacy, the voting rule, the AppendEntries consistency che
 and the choice of entries to send. Everything else is in this package, because unmodified pysyncobj
 loses acknowledged writes. docs/internals/replication.md lists the changes.
 
-This class is not thread-safe. After an exception from any method the node must stop. Nodes are
-identified by name.
+This class is not thread-safe, except that another thread runs the state machine (applier.py). After
+an exception from any method the node must stop. Nodes are identified by name.
 """
 
 from __future__ import annotations
@@ -13,16 +13,21 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
 from velocity.py.cluster.raft.ack_wait import AckWait
+from velocity.py.cluster.raft.applier import Applier
+from velocity.py.cluster.raft.checksums import Checksums
+from velocity.py.cluster.raft.compaction import Compaction
+from velocity.py.cluster.raft.divergence import FORKED, Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.lag import LagEstimator
-from velocity.py.cluster.raft.log import LogEntry, RaftLog
+from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.membership import Membership
 from velocity.py.cluster.raft.pre_vote import Election
 from velocity.py.cluster.raft.read_index import ReadIndex
+from velocity.py.cluster.raft.state_machine import StateMachine
 from velocity.py.cluster.raft.syncobj import (
     NoPoller,
     NoSerializer,
@@ -42,47 +47,6 @@ ENTRY_MAX = 8 << 20  # bytes; pysyncobj would pickle larger entries
 _KEYS = ("type", "term", "commit_index", "prevLogIdx", "prevLogTerm", "entries")
 
 
-class StateMachine(Protocol):
-    """The replicated state. Applied entries reach the disk in log order, possibly with a delay."""
-
-    @property
-    def applied(self) -> tuple[int, int]:
-        """The index and term of the last applied entry."""
-
-    @property
-    def members(self) -> Members: ...
-    def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
-        """Apply a committed entry. A client's error must not raise.
-
-        `data` is None for Raft's own entries (no-ops and configurations).
-        """
-
-    def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
-        """Return the term and index of the newest of `entries` that may change `document`."""
-
-    def stamp_of(self, document: Any) -> int:
-        """Return a number that changes with every write of `document` and is equal on all nodes."""
-
-    def flush(self) -> None:
-        """Persist the state."""
-
-    def snapshot(self, first: int) -> Any:
-        """Return a snapshot as a sequence of chunks, or None while it is being created.
-
-        Its attribute `at` is the index and term of the last included entry. That index is at least
-        `first`.
-        """
-
-    def release_snapshot(self) -> None:
-        """Discard the snapshot after its last transfer."""
-
-    def snapshot_sink(self) -> Any:
-        """Return a buffer for incoming chunks that supports `append` and `len`."""
-
-    def install_snapshot(self, chunks: Any) -> None:
-        """Replace the state with a snapshot, and persist it."""
-
-
 class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     """One Raft node.
 
@@ -90,9 +54,10 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         send: Sends a message to a peer. Messages may be lost, delayed, duplicated or reordered.
         clock: A monotonic clock that also advances while the machine is suspended.
         max_voters: The maximum number of voters. Further members are learners.
+        stamp: Returns a proposal with the current time. The leader calls it for each one.
     """
 
-    component_types = Election, ReadIndex, SnapshotTransfer, Membership
+    component_types = Election, ReadIndex, SnapshotTransfer, Membership, Applier, Divergence
 
     def __init__(
         self,
@@ -104,24 +69,21 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         rng: random.Random,
         timing: type[Timing] = Timing,
         max_voters: int = 3,
+        stamp: Callable[[bytes], bytes] = bytes,
     ) -> None:
         syncobj_time.clock = clock
         self.name, self.log, self.machine, self.send = name, log, machine, send
-        self.clock, self.rng, self.timing = clock, rng, timing
+        self.clock, self.rng, self.timing, self.stamp = clock, rng, timing, stamp
         self.sequence = 0  # of the last AppendEntries or snapshot chunk sent
         self.echo = (0, 0.0)  # sequence and send time of the leader's current message
         # Messages that wait for the next log sync: (term, peer, message).
         self.held_replies: list[tuple[int, str, Message]] = []
         self.next_index_override: int | None = None  # replaces next index in pysyncobj's reply
-        election, read_index, snapshots, membership = self.component_types
-        self.election = election(self)
-        self.read_index = read_index(self)
-        self.snapshots = snapshots(self)
-        self.membership = membership(self, max_voters)
-        self.lag = LagEstimator(self)
-        self.ack_wait = AckWait(self)
+        self._create_components(max_voters)
         self._on_role_change(0, 0)
         index, term = machine.applied
+        if self.divergence.state == FORKED and index < log.first_index:  # an interrupted resync
+            log.reset(index, term, machine.members)
         log.align_with_state(index, term, machine.members)
         self.adapter = TransportAdapter(self._on_outgoing)
         syncobj.SyncObj.__init__(
@@ -147,9 +109,24 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.active_members: tuple[int, Members] | None = None
         self.update_peers()
 
+    def _create_components(self, max_voters: int) -> None:
+        election, read_index, snapshots, membership, applier, divergence = self.component_types
+        self.election = election(self)
+        self.read_index = read_index(self)
+        self.snapshots = snapshots(self)
+        self.membership = membership(self, max_voters)
+        self.applier = applier(self)
+        self.divergence = divergence(self)
+        self.checksums = Checksums(self)
+        self.compaction = Compaction(self)
+        self.lag = LagEstimator(self)
+        self.ack_wait = AckWait(self)
+
     def _on_role_change(self, old: int, new: int) -> None:
         """Reset the leader's volatile state."""
         self.backoff_sequence: dict[str, int] = {}
+        self.busy_peers: set[str] = set()  # followers that get only heartbeats
+        self.lacks: dict[str, int] = {}  # by follower, its committed index beyond this log's end
         # The last index and the commit index that were last sent to the followers.
         self.announced = -1, -1
         self.awaited_index = 0  # a peer is waiting for the commit index to reach this
@@ -158,6 +135,8 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.read_index.on_role_change()
         self.snapshots.on_role_change()
         self.membership.on_role_change()
+        self.checksums.on_role_change()
+        self.divergence.on_role_change()
 
     # --- interface for the node ---
 
@@ -173,13 +152,15 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     @property
     def accepts_proposals(self) -> bool:
-        """Whether a leader is known and, if it is this node, is not transferring leadership."""
-        return not self.membership.is_transferring() if self.is_leader else self.leader is not None
+        """Whether a leader is known and, if it is this node, can append entries now."""
+        if not self.is_leader:
+            return self.leader is not None
+        return not (self.membership.is_transferring() or self.applier.is_full())
 
     def is_idle(self) -> bool:
         """Whether there is no work before the next heartbeat."""
         done = self.log.last_index == self.raftLastApplied and not self.unannounced_since
-        return done and self.election.has_live_leader()
+        return done and not self.compaction.target and self.election.has_live_leader()
 
     def propose(self, data: bytes) -> bool:
         """Append `data` to the log, or forward it to the leader.
@@ -194,18 +175,10 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if not self.accepts_proposals:
             return False
         if self.is_leader:
-            self.append(DATA + data)
+            self.append(DATA + self.stamp(data))
         else:
             self.send(str(self.leader), {"type": "propose", "data": data})
         return True
-
-    def compact(self, keep: int = 0) -> None:
-        """Discard the entries that the persisted state includes.
-
-        The last `keep` of them are retained, as are those that follow a snapshot in transfer.
-        """
-        self.machine.flush()
-        self.log.compact(min([self.machine.applied[0] - keep, *self.snapshots.retained_indexes()]))
 
     def tick(self) -> None:
         syncobj_time.clock = self.clock
@@ -218,6 +191,9 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self._onTick(0.0)
         syncobj_time.clock = self.clock
         self.election.forced = False
+        if self.compaction.target:
+            self.compaction.advance()
+        self.checksums.tick()
         self.membership.tick()
         self.read_index.retry()
         self._replicate()
@@ -229,7 +205,8 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def receive(self, peer: str, message: Message) -> None:
         syncobj_time.clock = self.clock
-        self.membership.last_heard[peer] = self.clock()
+        if message["type"] != "alive":  # which does not show that the peer receives anything
+            self.membership.last_heard[peer] = self.clock()
         handler = self.HANDLERS.get(message["type"])
         if handler:
             handler(self, peer, message)
@@ -238,6 +215,15 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def append(self, command: bytes) -> None:
         self.log.add(command, self.log.last_index + 1, self.raftCurrentTerm)
+
+    def entry_at(self, index: int) -> tuple[int, bytes | None, Members]:
+        """Return the term, the data and the configuration of an entry, for the state machine."""
+        command, _, term = self.log[index - self.log.first_index]
+        return term, command[1:] if command[:1] == DATA else None, self.log.members_at(index)
+
+    def step_down(self) -> None:
+        self._SyncObj__setState(syncobj._RAFT_STATE.FOLLOWER)
+        self._SyncObj__raftLeader = None
 
     def has_committed_in_term(self) -> bool:
         """Whether an entry of the current term is committed.
@@ -286,11 +272,8 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     def _checkCommandsToApply(self) -> None:
         pass  # pysyncobj's command queue is not used
 
-    def _SyncObj__doApplyCommand(self, command: bytes) -> None:
-        index = self.raftLastApplied + 1
-        data = command[1:] if command[:1] == DATA else None
-        members = self.log.members_at(index)
-        self.machine.apply(index, self.log.term_at(index), data, members)
+    def _SyncObj__applyLogEntries(self) -> None:
+        self.applier.advance()
 
     def _SyncObj__onBecomeLeader(self) -> None:
         super()._SyncObj__onBecomeLeader()
@@ -304,15 +287,20 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         """Amend a message from pysyncobj, and send or hold it."""
         kind = message["type"]
         if kind == "append_entries":
-            if "serialized" in message:  # the peer needs entries that were compacted
+            if "serialized" in message or peer in self.busy_peers:
                 # This ends pysyncobj's send loop. The peer's next response resets next index.
                 self._SyncObj__raftNextIndex[Peer(peer)] = self.log.last_index + 1
-                self.snapshots.send_chunk(peer)
-                return
+                if peer not in self.busy_peers and self.snapshots.send_chunk(peer):
+                    return
+                message = self._heartbeat_for(peer)
             self.sequence += 1
             message["echo"] = self.sequence, self.clock()
+            latest = self.checksums.latest
+            if latest and not self.divergence.state and self.has_committed_in_term():
+                message["checksum"] = latest
         elif kind == "next_node_idx":
             message.update(term=self.raftCurrentTerm, echo=self.echo)
+            self._add_follower_state(message)
             if self.next_index_override is not None:
                 message["next_node_idx"] = self.next_index_override
         elif kind == "request_vote":
@@ -323,11 +311,44 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         else:  # it refers to a term, vote or entries that are not persisted yet
             self.held_replies.append((self.raftCurrentTerm, peer, message))
 
+    def _heartbeat_for(self, peer: str) -> Message:
+        term, index = self.log.last_position
+        message = {"type": "append_entries", "term": self.raftCurrentTerm, "entries": []}
+        message.update(commit_index=self.raftCommitIndex, prevLogIdx=index, prevLogTerm=term)
+        if peer in self.lacks:
+            message["lacks"] = self.lacks[peer]
+        return message
+
+    def _add_follower_state(self, response: Message) -> None:
+        """Report to the leader that this node takes no entries now, or needs to be rebuilt."""
+        forked, installing = self.divergence.forked, self.snapshots.installing
+        if forked or installing or self.applier.is_full():
+            response["busy"] = True
+        if forked:
+            response["forked"] = True
+        if self.divergence.tickets and not installing:
+            response["resync"] = 0 if forked else self.applier.queued
+
+    def follow(self, peer: str, term: int) -> None:
+        """Recognize a leader, without taking any information about the log."""
+        heartbeat = {"type": "append_entries", "term": term, "commit_index": 0}
+        self.adapter._onMessageReceived(Peer(peer), heartbeat)
+
+    def decline(self, peer: str) -> None:
+        """Respond to the leader without acknowledging or requesting entries."""
+        response = {"type": "next_node_idx", "next_node_idx": 0, "reset": False, "success": False}
+        self._on_outgoing(peer, response)
+
     def on_append_entries(self, peer: str, m: Message) -> None:
         if self.election.reject_stale_term(peer, m):
             return
         self.on_leader_contact(m)
+        if self.snapshots.installing or self.divergence.rejects(peer, m):
+            self.follow(peer, m["term"])
+            self.decline(peer)
+            return
         self.lag.on_append_entries(m)
+        self.checksums.on_append_entries(m)
         m = {key: m[key] for key in _KEYS}
         self._trim_known_entries(m)
         self.adapter._onMessageReceived(Peer(peer), m)
@@ -345,7 +366,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         """
         log, committed = self.log, self.raftCommitIndex
         previous, entries = m["prevLogIdx"], m["entries"]
-        if previous < committed:  # committed entries always match the leader's
+        if previous < committed:  # `Divergence.rejects` has compared these entries
             entries = [entry for entry in entries if entry[1] > committed]
             previous, m["prevLogTerm"] = committed, log.term_at(committed)
         if previous <= log.last_index and log.term_at(previous) != m["prevLogTerm"]:
@@ -374,6 +395,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if not self.is_leader or m["term"] != self.raftCurrentTerm or node not in next_index:
             return
         self.read_index.on_ack(peer, m["echo"])
+        self._note_follower_state(peer, m)
         before = next_index[node]
         if m["reset"]:  # back up once per burst of messages, not once per rejection
             m["reset"] = m["echo"][0] > self.backoff_sequence.get(peer, 0)
@@ -382,13 +404,32 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.adapter._onMessageReceived(node, m)
         lowest = max(self.match_index(peer) + 1, before if m["success"] else 0)
         next_index[node] = max(next_index[node], lowest)
-        if m["success"]:
-            self.snapshots.finish(peer)
+        self.snapshots.on_append_response(peer, m)
+
+    def _note_follower_state(self, peer: str, m: Message) -> None:
+        if m["success"] and m["next_node_idx"] > self.log.last_index + 1:
+            # It has committed entries of another history, which must not count as acknowledged.
+            self.lacks[peer] = m["next_node_idx"] - 1
+            m.update(success=False, busy=True)
+        elif self.lacks:
+            self.lacks.pop(peer, None)
+        if m.get("forked"):
+            self._SyncObj__raftMatchIndex[Peer(peer)] = 0
+        if m.get("busy"):
+            self.busy_peers.add(peer)
+        else:
+            self.busy_peers.discard(peer)
 
     def _on_propose(self, peer: str, m: Message) -> None:
-        if self.is_leader and not self.membership.is_transferring():
-            self.append(DATA + m["data"])
+        if self.is_leader and self.accepts_proposals:
+            self.append(DATA + self.stamp(m["data"]))
             self.awaited_index = self.log.last_index
+
+    def _on_keepalive(self, peer: str, m: Message) -> None:
+        if "replica" in m:
+            self.checksums.on_report(peer, m["replica"])
+        if "resync" in m:
+            self.divergence.on_resync_request(m["resync"])
 
     # --- membership: the latest configuration in the log applies, committed or not ---
 
@@ -422,6 +463,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         "append_entries": on_append_entries,
         "next_node_idx": _on_append_response,
         "propose": _on_propose,
+        "alive": _on_keepalive,
         "request_vote": lambda self, peer, m: self.election.on_request_vote(peer, m),
         "response_vote": lambda self, peer, m: self.election.on_vote_granted(peer, m),
         "poll": lambda self, peer, m: self.election.on_pre_vote(peer, m),

@@ -1,4 +1,5 @@
-"""InstallSnapshot: sends the state in chunks to a follower that needs compacted entries.
+"""InstallSnapshot: sends the state in chunks to a follower that needs compacted entries, or that is
+being rebuilt.
 
 pysyncobj's snapshot messages carry a commit index. That makes a follower commit its own divergent
 tail and report lost writes as applied. These messages carry none.
@@ -8,11 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
-from velocity.py.cluster.raft.syncobj import Peer
-
 Message = dict[str, Any]
+
+PATIENCE = 4  # in quorum timeouts; how long a transfer survives a silent follower
 
 
 @dataclass
@@ -22,8 +24,8 @@ class _Outgoing:
     chunks: Sequence[Any]
     at: tuple[int, int]  # index and term of the last included entry
     number: int
-    last_progress: float  # when the follower last acknowledged a new chunk
     acked: int = 0
+    sent_at: float = 0.0  # of the last chunk
 
 
 class SnapshotTransfer:
@@ -32,38 +34,76 @@ class SnapshotTransfer:
         self.number = consensus.rng.getrandbits(40) << 20
         # The number and the chunks of the snapshot that is being received.
         self.incoming: tuple[int | None, Any] = (None, None)
+        self.installing = False
 
     def on_role_change(self) -> None:
         self.outgoing: dict[str, _Outgoing] = {}
+        # By follower, the index after which it needs the log. This lasts from the creation of its
+        # snapshot until it has caught up.
+        self.needed: dict[str, int] = {}
+        self._rebuilding: dict[str, int] = {}  # by follower, the index that its snapshot must reach
+
+    # --- on the leader ---
 
     def retained_indexes(self) -> list[int]:
-        """Return the last included index of each active transfer.
+        """Return the indexes after which responsive followers need the log."""
+        c = self.c
+        for peer in list(self.needed):
+            silence = c.clock() - c.membership.last_heard.get(peer, -1e9)
+            if silence > PATIENCE * c.timing.quorum_timeout:
+                del self.needed[peer]
+                self._finish(peer)
+        return [max(index, c.match_index(peer)) for peer, index in self.needed.items()]
 
-        The log must retain what follows.
-        """
-        self.outgoing = {
-            name: transfer for name, transfer in self.outgoing.items() if self._is_active(transfer)
-        }
-        return [transfer.at[0] for transfer in self.outgoing.values()]
+    def on_append_response(self, peer: str, m: Message) -> None:
+        """Serve a follower's request to be rebuilt, or end its transfer."""
+        c = self.c
+        if "resync" in m:
+            # A forked follower discards its log, so the snapshot must have every entry that was
+            # committed with its acknowledgement.
+            required = self._rebuilding.get(peer, c.raftCommitIndex)
+            self._rebuilding[peer] = max(required, m["resync"])
+            transfer = self.outgoing.get(peer)
+            if transfer is None or not 0 <= c.clock() - transfer.sent_at < 2 * c.timing.heartbeat:
+                self.send_chunk(peer)
+        elif peer in self.needed and m["success"] and not m.get("busy"):
+            self._finish(peer)
+            if c.match_index(peer) >= c.raftCommitIndex:
+                del self.needed[peer]
 
-    def finish(self, peer: str) -> None:
+    def _finish(self, peer: str) -> None:
+        self._rebuilding.pop(peer, None)
         if self.outgoing.pop(peer, None) and not self.outgoing:
             self.c.machine.release_snapshot()
 
-    def _is_active(self, transfer: _Outgoing) -> bool:
-        return bool(self.c.clock() - transfer.last_progress < 4 * self.c.timing.quorum_timeout)
-
-    def send_chunk(self, peer: str) -> None:
+    def _transfer_to(self, peer: str) -> _Outgoing | None:
+        """Return the transfer to a follower, or None while its snapshot is being created."""
         c, transfer = self.c, self.outgoing.get(peer)
-        if transfer is None or not self._is_active(transfer):
-            chunks = c.machine.snapshot(c.log.first_index)
-            if chunks is None:  # still being created; the follower's next response triggers a retry
-                return
+        first = max(c.log.first_index, c.compaction.target, self._rebuilding.get(peer, 0))
+        if transfer is None or transfer.at[0] < first:
+            self.outgoing.pop(peer, None)
+            self.needed[peer] = first
+            if c.applier.flushed < first:  # a snapshot has the position of the persisted state
+                if c.applier.queued >= first:
+                    c.applier.flush()
+                return None
+            chunks = c.machine.snapshot(first)
+            if chunks is None:
+                self.outgoing.clear()  # the new snapshot replaces the one that they were reading
+                return None
             self.number += 1
-            transfer = _Outgoing(chunks, chunks.at, self.number, c.clock())
-            self.outgoing[peer] = transfer
+            transfer = self.outgoing[peer] = _Outgoing(chunks, chunks.at, self.number)
+            self.needed[peer] = transfer.at[0]
+        return transfer
+
+    def send_chunk(self, peer: str) -> bool:
+        """Send the next chunk. Returns False if there is none yet."""
+        c = self.c
+        transfer = None if c.divergence.stopped else self._transfer_to(peer)
+        if transfer is None:
+            return False
         c.sequence += 1
-        part = min(transfer.acked, len(transfer.chunks) - 1)
+        part, transfer.sent_at = min(transfer.acked, len(transfer.chunks) - 1), c.clock()
         c.send(
             peer,
             {
@@ -75,17 +115,48 @@ class SnapshotTransfer:
                 "parts": len(transfer.chunks),
                 "data": transfer.chunks[part],
                 "at": transfer.at,
+                "rebuild": peer in self._rebuilding,
             },
         )
+        return True
+
+    def on_chunk_ack(self, peer: str, m: Message) -> None:
+        transfer = self.outgoing.get(peer)
+        current = self.c.is_leader and m["term"] == self.c.raftCurrentTerm
+        if transfer and current and m["number"] == transfer.number:
+            # A lower chunk number means that the follower has restarted the transfer.
+            advanced, transfer.acked = m["part"] > transfer.acked, m["part"]
+            if advanced:
+                self.send_chunk(peer)
+
+    # --- on a follower ---
 
     def on_chunk(self, peer: str, m: Message) -> None:
         c = self.c
         if c.election.reject_stale_term(peer, m):
             return
         c.on_leader_contact(m)
-        leader = {"type": "append_entries", "term": m["term"], "commit_index": 0}
-        # A heartbeat without any information about the log.
-        c.adapter._onMessageReceived(Peer(peer), dict(leader))
+        c.follow(peer, m["term"])
+        index, term = m["at"]
+        if self.installing:
+            c.decline(peer)
+        elif self._is_needed(m):
+            self._receive(peer, m)
+        else:  # respond as to a heartbeat at the snapshot's position
+            heartbeat = {"type": "append_entries", "term": m["term"], "echo": m["echo"]}
+            heartbeat.update(commit_index=index, prevLogIdx=index, prevLogTerm=term, entries=[])
+            c.on_append_entries(peer, heartbeat)
+
+    def _is_needed(self, m: Message) -> bool:
+        c, index = self.c, m["at"][0]
+        if c.divergence.forked:
+            return bool(c.divergence.tickets and m.get("rebuild"))
+        return bool(
+            index > c.raftCommitIndex or (c.divergence.tickets and index >= c.applier.queued)
+        )
+
+    def _receive(self, peer: str, m: Message) -> None:
+        c = self.c
         if self.incoming[0] != m["number"]:
             self.incoming = m["number"], c.machine.snapshot_sink()
         chunks = self.incoming[1]
@@ -95,26 +166,24 @@ class SnapshotTransfer:
             ack = {"type": "more", "term": m["term"], "number": m["number"], "part": len(chunks)}
             c.send(peer, ack)
             return
+        # The snapshot is persisted immediately, so the leader's term must be. After a crash from
+        # here on, `align_with_state` repairs the log at startup.
+        c.persist()
+        self.installing, c.compaction.target = True, 0
         index, term = m["at"]
-        if index > c.raftCommitIndex:
-            # The snapshot is persisted immediately. After a crash from here on, `align_with_state`
-            # repairs the log at startup.
-            c.machine.install_snapshot(chunks)
-            c.log.align_with_state(index, term, c.machine.members)
-            c._SyncObj__raftLastApplied = index
-        self.incoming = None, None
-        # pysyncobj takes the commit index from this message and responds to it.
-        leader.update(
-            commit_index=index, prevLogIdx=index, prevLogTerm=term, entries=[], echo=m["echo"]
-        )
-        c.on_append_entries(peer, leader)
+        installed = partial(self._on_installed, index, term, c.divergence.forked)
+        c.applier.submit(partial(c.machine.install_snapshot, chunks), installed)
+        c.decline(peer)
 
-    def on_chunk_ack(self, peer: str, m: Message) -> None:
-        transfer = self.outgoing.get(peer)
-        current = self.c.is_leader and m["term"] == self.c.raftCurrentTerm
-        if transfer and current and m["number"] == transfer.number:
-            # A lower chunk number means that the follower has restarted the transfer.
-            advanced, transfer.acked = m["part"] > transfer.acked, m["part"]
-            if advanced:
-                transfer.last_progress = self.c.clock()
-                self.send_chunk(peer)
+    def _on_installed(self, index: int, term: int, forked: bool) -> None:
+        c = self.c
+        if forked:
+            c.log.reset(index, term, c.machine.members)
+        c.log.align_with_state(index, term, c.machine.members)
+        c._SyncObj__raftCommitIndex = c.log.commit_index
+        c.applier.restart_at(index)
+        c.checksums.reset(index)
+        self.installing, self.incoming = False, (None, None)
+        c.divergence.on_rebuilt()
+        c.persist()
+        c.update_peers()

@@ -39,9 +39,9 @@ class LagEstimator:
         self.target = self.caught_up_at, self.c.raftCommitIndex
 
     def seconds(self) -> float:
-        """Return the seconds since this node last had every committed entry. Thread-safe."""
+        """Return the seconds since this node had applied every committed entry. Thread-safe."""
         if self.c.is_leader:
-            return 0.0
+            return float(self.c.applier.delay())
         at, committed = self.target
         return float(
             self.c.clock() - (at if self.c.raftLastApplied >= committed else self.caught_up_at)

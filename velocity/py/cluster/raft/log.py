@@ -54,6 +54,10 @@ class LogStore(Protocol):
     def reset(self, entry: LogEntry, members: Members) -> None:
         """Remove all entries. The log continues after `entry`."""
 
+    def load_divergence(self) -> tuple[str, str]:
+        """Return the node's divergence state and its reason. Both are empty if it has none."""
+
+    def save_divergence(self, state: str, reason: str) -> None: ...
     def sync(self) -> None: ...
 
 
@@ -125,8 +129,8 @@ class RaftLog:
             members = self.members_at(index)
             self.synced = False
             self.store.compact(entry, members)
+            self.size -= _size_of(self.entries[: index + 1 - self.first_index])
             self.entries = [entry, *self.entries_from(index + 1)]
-            self.size = _size_of(self.entries)
             self.configurations = [
                 (index, members),
                 *(each for each in self.configurations if each[0] > index),
@@ -140,11 +144,20 @@ class RaftLog:
                 f"entries only up to {index}. {REPLACE_NODE}"
             )
         if index > self.last_index or self.term_at(index) != term:
-            entry = LogEntry(b"", index, term)
-            self.synced = False
-            self.store.reset(entry, members)
-            self.entries, self.configurations, self.size = [entry], [(index, members)], 0
+            self.reset(index, term, members)
         self.commit_index = max(self.commit_index, index)
+
+    def reset(self, index: int, term: int, members: Members) -> None:
+        """Discard all entries. The log continues after this committed one."""
+        entry = LogEntry(b"", index, term)
+        self.synced = False
+        self.store.reset(entry, members)
+        self.entries, self.configurations, self.size = [entry], [(index, members)], 0
+        self.commit_index = index
+
+    def save_divergence(self, state: str, reason: str) -> None:
+        self.synced = False
+        self.store.save_divergence(state, reason)
 
     # --- pysyncobj's journal interface ---
 

@@ -28,12 +28,17 @@ class Membership:
         # Samples of (time, commit index).
         self.commit_history: deque[tuple[float, int]] = deque(maxlen=HISTORY_SECONDS)
         self.successor: str | None = None
+        self._successor_notified = False
         self.transfer_deadline = 0.0  # when the leadership transfer is abandoned
 
     # --- on any node ---
 
     def request_change(self, action: str, name: str, info: Message) -> None:
-        """Ask the leader to add or remove a member. The caller retries until it takes effect."""
+        """Ask the leader to "add" or "remove" a member, or to let it "lead".
+
+        Without a name, any voter may succeed the leader `info["from"]`. The caller retries until
+        the request takes effect.
+        """
         request = {"act": action, "name": name, "about": info}
         if self.c.is_leader:
             self.on_change_request(self.c.name, request)
@@ -46,6 +51,9 @@ class Membership:
             return
         if m["act"] == "add" and name not in members.all:
             self.change("learner", name, m["about"])
+        elif m["act"] == "lead" and name != self.c.name:
+            if name or m["about"].get("from") == self.c.name:
+                self._choose_successor(name)
         elif m["act"] == "remove" and name == self.c.name:
             self._choose_successor()
         elif m["act"] == "remove" and self._can_remove(name, members):
@@ -101,15 +109,22 @@ class Membership:
         return True
 
     def is_transferring(self) -> bool:
-        """Whether proposals are suspended so that the successor can catch up."""
+        """Whether proposals are suspended so that the successor can catch up and win."""
         return self.successor is not None and bool(self.c.clock() < self.transfer_deadline)
 
-    def _choose_successor(self) -> None:
+    def _choose_successor(self, wanted: str = "") -> None:
+        """Begin a leadership transfer to `wanted`, or to the best healthy voter."""
         c = self.c
-        alive = [name for name in c.voters if name != c.name and self._silence(name) < 1]
-        if alive and not self.is_transferring():
-            self.successor = max(alive, key=c.match_index)
+        able = [
+            name
+            for name in c.voters
+            if name != c.name and wanted in ("", name) and self._is_fit(name)
+        ]
+        if able and not self.is_transferring():
+            # Older releases send no reports, and cannot rebuild a node.
+            self.successor = max(able, key=lambda n: (n in c.checksums.reports, c.match_index(n)))
             self.transfer_deadline = c.clock() + c.timing.election_timeout
+            self._successor_notified = False
 
     def tick(self) -> None:
         """Continue a leadership transfer, and check the configuration once per heartbeat
@@ -118,8 +133,10 @@ class Membership:
         now = c.clock()
         if not c.is_leader:
             return
-        if self.is_transferring() and self.transfer_leadership(str(self.successor)):
-            self.successor = None
+        if c.divergence.stopped:
+            self._choose_successor()
+        if self.is_transferring() and not self._successor_notified:
+            self._successor_notified = self.transfer_leadership(str(self.successor))
         if 0 <= now - self.last_check < c.timing.heartbeat:
             return
         members = c.log.latest_members()[1]
@@ -177,9 +194,16 @@ class Membership:
             self._silence(name) * self.c.timing.election_timeout > self.c.timing.failure_timeout
         )
 
+    def _is_fit(self, name: str) -> bool:
+        """Whether a node is alive, takes entries and has not diverged."""
+        c = self.c
+        return (
+            self._silence(name) < 1 and name not in c.busy_peers and c.divergence.is_healthy(name)
+        )
+
     def _is_caught_up(self, name: str) -> bool:
-        """Whether a node is alive and has every entry that was committed at the last check."""
-        return self._silence(name) < 1 and bool(self.c.match_index(name) >= self.last_commit)
+        """Whether a node is fit and has every entry that was committed at the last check."""
+        return self._is_fit(name) and bool(self.c.match_index(name) >= self.last_commit)
 
     def _can_remove(self, name: str, members: Members) -> bool:
         """Whether a majority of the remaining voters would be alive."""

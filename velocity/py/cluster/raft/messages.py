@@ -7,13 +7,13 @@ The type names are part of the wire protocol:
     poll, aye: a pre-vote request and a granted pre-vote
     term: the rejection of a message from a stale term
     stand: TimeoutNow
-    alive: a keepalive with the sender's wall clock
+    alive: a keepalive with the sender's wall clock, its checksums or a resync request
     propose: a proposal that is forwarded to the leader
     piece, more: an InstallSnapshot chunk and its acknowledgement
     read, granted: a read index request and its response
     copies: a request to wait for acknowledgements, also answered by `granted`
     end, ends: a quorum read's request for the end of the log, and its response
-    wish: a request for a membership change
+    wish: a request for a membership change or a leadership transfer
 """
 
 from __future__ import annotations
@@ -66,6 +66,26 @@ _SCHEMAS: dict[str, dict[str, Any]] = {
     "wish": {"act": str, "name": str, "about": dict},
     "ends": {"number": int, "end": dict},
 }
+# Fields that older releases neither send nor read, in any type of message.
+_OPTIONAL = {
+    "time": int,
+    "checksum": list,
+    "lacks": int,
+    "busy": bool,
+    "forked": bool,
+    "resync": int,
+    "rebuild": bool,
+    "replica": dict,
+}
+_REPORT = {
+    "wanted": list,
+    "checksums": list,
+    "state": str,
+    "reason": str,
+    "objects": int,
+    "rebuilding": bool,
+    "rebuilt": list,
+}
 
 pack = encoded_plain
 
@@ -76,14 +96,9 @@ def unpack(payload: bytes) -> Message:
     schema = _SCHEMAS.get(str(message.get("type")))
     if schema is None:
         raise ValueError(f"unknown message type {message.get('type')!r:.80}")
-    for name, kind in schema.items():
-        if type(message.get(name)) is not kind:
-            raise ValueError(
-                f"{message['type']}: {name} must be of type {kind.__name__}, got "
-                f"{type(message.get(name)).__name__}"
-            )
-    if not isinstance(message.get("time", 0), int):  # older releases send no time
-        raise ValueError(f"{message['type']}: time must be an integer")
+    _check_types(message["type"], message, schema)
+    if len(message) > len(schema) + 1:
+        _check_optional(message)
     for name in ("echo", "last", "at"):
         if name in schema and not _is_pair(message[name]):
             raise ValueError(f"{message['type']}: {name} must be a pair of numbers")
@@ -95,6 +110,30 @@ def unpack(payload: bytes) -> Message:
         if not _is_pair(end.get("last")) or not isinstance(names, list):
             raise ValueError("ends: end must have a log position and a list of voters")
     return message
+
+
+def _check_types(where: str, fields: Message, schema: dict[str, Any]) -> None:
+    for name, kind in schema.items():
+        if type(fields.get(name)) is not kind:
+            raise ValueError(
+                f"{where}: {name} must be of type {kind.__name__}, got "
+                f"{type(fields.get(name)).__name__}"
+            )
+
+
+def _check_optional(message: Message) -> None:
+    where = message["type"]
+    _check_types(where, message, {name: _OPTIONAL[name] for name in message.keys() & _OPTIONAL})
+    pairs = [message["checksum"]] if "checksum" in message else []
+    if "replica" in message:
+        report = message["replica"]
+        _check_types(where, report, _REPORT)
+        if any(type(index) is not int for index in report["wanted"]):
+            raise ValueError(f"{where}: wanted must be a list of log indexes")
+        pairs += report["checksums"]
+    for pair in pairs:
+        if type(pair) is not list or [*map(type, pair)] != [int, int]:
+            raise ValueError(f"{where}: a checksum must be a pair of integers")
 
 
 def _is_pair(value: Any) -> bool:

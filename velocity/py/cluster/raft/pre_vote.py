@@ -9,9 +9,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity.py.cluster.raft.divergence import FORKED
 from velocity.py.cluster.raft.syncobj import Peer, syncobj_time
 
 Message = dict[str, Any]
+
+DIVERGED_DELAY = 3  # maximum election timeouts without a leader until a diverged node campaigns
 
 
 class Election:
@@ -64,7 +67,7 @@ class Election:
 
     def _may_campaign(self) -> bool:
         c = self.c
-        if c.name not in c.voters:
+        if c.name not in c.voters or not self._is_eligible():
             return False
         if not self.forced and not c.is_majority(self.pre_votes):
             self.round, self.pre_votes = self.round + 1, {c.name}
@@ -76,6 +79,22 @@ class Election:
         if ready:
             self.pre_votes = set()
         return bool(ready)
+
+    def _is_eligible(self) -> bool:
+        """Whether this node's state allows it to lead.
+
+        A diverged node campaigns only after the healthy voters have failed to elect one of them. It
+        may then have entries that they need, and hands over once they have those.
+        """
+        c = self.c
+        if c.snapshots.installing or c.divergence.state == FORKED:
+            return False
+        waited = c.clock() - self.last_contact > DIVERGED_DELAY * c.timing.election_timeout_max
+        return bool(waited or not c.divergence.stopped)
+
+    def _lacks_committed(self, last_index: int) -> bool:
+        """Whether a candidate's log is too short. Only in another history can its term be newer."""
+        return bool(last_index < self.c.raftCommitIndex and self.c.divergence.state != FORKED)
 
     def refuses_votes(self) -> bool:
         """Whether this node is the leader or has heard from one recently (leader stickiness)."""
@@ -98,6 +117,7 @@ class Election:
             and self.has_log()
             and not self.refuses_votes()
             and up_to_date
+            and not self._lacks_committed(m["last"][1])
         ):
             self._back_off()  # avoid a split vote
             self.c.send(peer, {"type": "aye", "term": m["term"], "poll": m["poll"]})

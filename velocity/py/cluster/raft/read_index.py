@@ -6,7 +6,7 @@ There are four modes:
 - `index` (ReadIndex): the leader confirms its leadership with one round of heartbeats.
 - `lease`: the leader skips that round while the lease from an earlier one is valid.
 - `quorum`: the node asks a majority for the ends of their logs, and needs no leader.
-- `copies`: waits until a given number of nodes have the locally applied entries (ack_wait.py).
+- `copies`: waits until a given number of nodes have the committed entries (ack_wait.py).
 
 A quorum read can be limited to one document. It completes at once if a majority has the same stamp
 for it and no unapplied entry that may change it. In mode `copies`, which is for writes, the number
@@ -27,7 +27,7 @@ class _Read:
     done: Callable[[], None]
     mode: str
     document: Any
-    applied: int  # the applied index when the read began
+    committed: int  # the local commit index when the read began
     target: tuple[int, int] | None = None  # the (term, index) to apply first; term 0 matches any
     sent_at: float = -1e9
     log_ends: dict[str, Message] = field(default_factory=dict)  # responses to a quorum read
@@ -73,7 +73,7 @@ class ReadIndex:
             self.lease_until = max(
                 self.lease_until, sent + self.c.timing.lease_ratio * self.c.timing.election_timeout
             )
-            if self.c.has_committed_in_term():
+            if self.c.has_committed_in_term() and not self.c.divergence.state:
                 self.local_reads_until = self.lease_until
 
     def read(self, done: Callable[[], None], mode: str = "index", document: Any = None) -> int:
@@ -86,7 +86,7 @@ class ReadIndex:
         if mode == "lease" and self.can_read_locally():
             done()
             return self.number
-        self.reads[self.number] = _Read(done, mode, document, self.c.raftLastApplied)
+        self.reads[self.number] = _Read(done, mode, document, self.c.raftCommitIndex)
         self._request(self.number)
         return self.number
 
@@ -111,9 +111,10 @@ class ReadIndex:
         """
         if self.c.is_leader and len(self.c.voters) == 1:
             self._extend_lease(self.c.clock())
-        if not self.reads:
+        index = self.c.raftLastApplied  # first: applying it may have ended the trust
+        if not self.reads or not self.c.divergence.trusted:
             return
-        applied = self.c.log.term_at(self.c.raftLastApplied), self.c.raftLastApplied
+        applied = self.c.log.term_at(index), index
         for number, read in list(self.reads.items()):
             target = read.target
             if target and (applied >= target if target[0] else applied[1] >= target[1]):
@@ -130,7 +131,7 @@ class ReadIndex:
             for name in sorted(voters - set(read.log_ends)):
                 c.send(name, {"type": "end", "number": number, "document": read.document})
         elif read.mode == "copies":
-            request = {"number": number, "index": read.applied, "count": read.document}
+            request = {"number": number, "index": read.committed, "count": read.document}
             if c.is_leader:
                 c.ack_wait.on_request(c.name, request)
             elif c.leader is not None:
@@ -173,8 +174,9 @@ class ReadIndex:
             self.c.send(peer, {"type": "granted", "number": number, "index": index})
 
     def on_read_granted(self, peer: str, m: Message) -> None:
-        if m["number"] in self.reads:
-            self.reads[m["number"]].target = 0, m["index"]
+        read = self.reads.get(m["number"])
+        if read and m["index"] >= read.committed:  # less only from a leader of another history
+            read.target = 0, m["index"]
 
     def _peer_is_ahead(self, read: _Read) -> bool:
         """Whether a response is ahead of the local applied index.
@@ -193,13 +195,16 @@ class ReadIndex:
         c = self.c
         if document is None:
             return {"last": c.log.last_position, "voters": c.voters, "state": None}
-        last = c.machine.last_entry_for(document, c.log.entries_from(c.raftLastApplied + 1))
-        stamp = c.machine.stamp_of(document) if last is None and with_stamp else None
         index = c.raftLastApplied
+        last = c.machine.last_entry_for(document, c.log.entries_from(index + 1))
+        readable = not c.applier.tasks and c.divergence.trusted  # and without waiting
+        stamp = c.machine.stamp_of(document) if last is None and with_stamp and readable else None
         last = last or (c.log.term_at(index), index)
         return {"last": last, "voters": c.voters, "state": stamp}
 
     def on_log_end_request(self, peer: str, m: Message) -> None:
+        if self.c.divergence.forked:
+            return
         end = self._log_end(m["document"])
         self.c.awaited_index = max(self.c.awaited_index, self.c.raftCommitIndex)
         self.c.send(peer, {"type": "ends", "number": m["number"], "end": end})

@@ -1,0 +1,78 @@
+"""Raft continues while a state machine is slow, and its backlog is bounded."""
+
+from __future__ import annotations
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+from support.cluster.scenarios import Stage  # noqa: E402
+from velocity.py.simulation.disks import REQUEST  # noqa: E402
+from velocity.py.simulation.site import ShortBacklog  # noqa: E402
+
+
+@pytest.fixture
+def stage():
+    stage = Stage(3, 1)
+    stage.begin()
+    stage.lead("n1")
+    return stage
+
+
+def write(stage, count, compact=False):
+    """Propose entries that are not quick, one every 50 ms."""
+    leader = stage.sites["n1"].node
+    for _ in range(count):
+        leader.propose(REQUEST.pack(1, leader.log.last_index, 0, 2))
+        if compact:
+            leader.compaction.start()
+        stage.go(0.05)
+
+
+@pytest.mark.parametrize("name", ["n1", "n2"])
+def test_the_backlog_is_bounded(stage, name):
+    site, term = stage.sites[name], stage.sites["n1"].node.raftCurrentTerm
+    site.stalled_until = stage.now + 3
+    write(stage, 50)
+    assert site.node.log.last_index - site.node.raftLastApplied <= ShortBacklog.backlog_entries + 2
+    assert site.node.lag.seconds() > 2
+    stage.go(1)
+    assert site.node.raftLastApplied == stage.commit and site.node.raftCurrentTerm == term
+
+
+def outrun(stage):
+    stage.severed = stage.links(["n3"], ["n1", "n2"])
+    write(stage, 5, compact=True)
+    stage.severed = set()
+    return stage.sites["n3"]
+
+
+def test_one_snapshot_suffices_if_its_installation_is_slow(stage):
+    away = outrun(stage)
+    away.stalled_until = stage.now + 5
+    write(stage, 110, compact=True)
+    assert away.machine.installed == 1 and away.node.raftLastApplied >= stage.commit - 1
+
+
+def test_the_log_is_retained_while_a_snapshot_is_created(stage):
+    away, machine = outrun(stage), stage.sites["n1"].machine
+    create, ready_at, begun = machine.snapshot, stage.now + 5, []
+
+    def create_slowly(first):
+        if not begun or begun[-1].at[0] < first:
+            begun.append(create(first))
+        return begun[-1] if stage.now > ready_at else None
+
+    machine.snapshot = create_slowly
+    write(stage, 110, compact=True)
+    assert len(begun) == 1 and away.node.raftLastApplied >= stage.commit - 1
+
+
+def test_the_entries_retained_for_a_snapshot_are_bounded(stage):
+    outrun(stage).stalled_until = stage.now + 5
+    write(stage, 30, compact=True)
+    leader = stage.sites["n1"].node
+    assert len(leader.log.entries) > 25
+    leader.compaction.start(keep_max=10)
+    stage.go(0.1)
+    assert len(leader.log.entries) == 11

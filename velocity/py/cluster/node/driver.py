@@ -1,0 +1,130 @@
+"""The threads that run a node's Raft instance and its state machine.
+
+Any thread that has work for Raft drives it, if the drive lock is free: that saves a switch of
+threads. The driver thread does the rest, and keeps time. The applying thread runs the state
+machine's slow work without the drive lock, so heartbeats, votes and acknowledgements continue.
+"""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from velocity._core.waiting import Wait, steady_clock
+from velocity.py.cluster.raft.consensus import Consensus
+
+TICK_INTERVAL = 0.01  # maximum seconds between ticks, unless the node is idle
+
+
+class Driver(ABC):
+    """The base class of Node."""
+
+    _consensus: Consensus
+
+    def __init__(self) -> None:
+        self._driver_wakeup, self._applier_wakeup = Wait(), Wait()
+        self._inbox: deque[tuple[Callable[..., Any], tuple[Any, ...]]] = deque()
+        self._drive_lock = threading.RLock()  # held by the thread that is driving Raft
+        self._apply_lock = threading.Lock()  # held while the applying thread changes the state
+        self._work_pending = False  # work has arrived since the current step began
+        self._last_tick = 0.0
+        self._idle = False  # only heartbeats are due
+        self._stopped: str | None = None  # the reason
+        self._threads: list[threading.Thread] = []
+
+    @abstractmethod
+    def _has_calls(self) -> bool:
+        """Whether a local call is waiting."""
+
+    @abstractmethod
+    def _tick(self) -> None:
+        """Pass the waiting calls to Raft, and run its tick."""
+
+    @abstractmethod
+    def _on_error(self, error: Exception) -> None:
+        """Stop the node after an exception from Raft or the state machine."""
+
+    def _start_threads(self, helper: Callable[[], None]) -> None:
+        self._consensus.applier.wake = self._applier_wakeup.end
+        targets = {"node": self._run_driver, "apply": self._run_applier, "helper": helper}
+        for name, target in targets.items():
+            thread = threading.Thread(target=target, name=f"velocity-{name}", daemon=True)
+            self._threads.append(thread)
+            thread.start()
+
+    def _stop(self, reason: str) -> None:
+        self._stopped = self._stopped or reason
+        self._driver_wakeup.end()
+        self._applier_wakeup.end()
+
+    def _join_threads(self) -> None:
+        for thread in self._threads:
+            if thread is not threading.current_thread():
+                thread.join()
+        with self._drive_lock:
+            pass  # wait for a step that another thread may have just begun
+
+    def _enqueue(self, call: Callable[..., Any], *values: Any) -> None:
+        """Have `call` run in the next step."""
+        self._inbox.append((call, values))
+        self._driver_wakeup.end()
+
+    def _run_driver(self) -> None:
+        while self._stopped is None:
+            interval = self._consensus.timing.heartbeat if self._idle else TICK_INTERVAL
+            if (
+                self._driver_wakeup.wait(interval)
+                or steady_clock() > self._last_tick + TICK_INTERVAL / 2
+            ):
+                self._drive(wait=True)
+
+    def _run_applier(self) -> None:
+        applier = self._consensus.applier
+        while self._stopped is None:
+            if not applier.tasks:
+                self._applier_wakeup.wait(-1)
+                continue
+            try:
+                with self._apply_lock:
+                    applier.run_next()
+            except Exception as error:
+                self._on_error(error)
+            if self._has_calls():  # they are proposed only between two tasks
+                self._drive(wait=True)
+
+    def _drive(self, wait: bool, full_tick: bool = True) -> None:
+        """Run one step of Raft.
+
+        Without `wait`, the work is left to the driver if another thread holds the lock. Without
+        `full_tick`, and if no local call is waiting, entries are only persisted and acknowledged.
+        The next tick applies them together.
+        """
+        self._work_pending = True
+        if self._drive_lock.acquire(blocking=wait):
+            try:
+                self._step(full_tick)
+                was_idle = self._idle
+                self._idle = not self._has_calls() and self._consensus.is_idle()
+            finally:
+                self._drive_lock.release()
+            if self._work_pending or (was_idle and not self._idle):
+                self._driver_wakeup.end()
+
+    def _step(self, full_tick: bool) -> None:
+        self._work_pending = False
+        if self._stopped is not None:
+            return
+        try:
+            for _ in range(len(self._inbox)):
+                call, values = self._inbox.popleft()
+                call(*values)
+            if full_tick or self._has_calls():
+                self._last_tick = steady_clock()
+                self._tick()
+            else:
+                self._consensus.persist()
+        except Exception as error:
+            self._on_error(error)
