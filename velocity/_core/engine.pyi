@@ -63,7 +63,16 @@ class Engine:
         flush_interval: float = 0.05,
         deterministic: bool = False,
         monotonic_stamps: bool = False,
+        replica: bool = False,
+        soft_limit: bool = False,
     ) -> None: ...
+    def check_changeable(self) -> None:
+        """Raise unless this thread may change the database through this handle."""
+
+    @property
+    def uuid(self) -> bytes:
+        """The identity of the database. A restored backup has a new one."""
+
     @property
     def has_local_owner(self) -> bool:
         """Whether each call first applies the writes of an owner in this process."""
@@ -459,6 +468,8 @@ class ChangeReader(Iterator[Any]):
         make: Converts (kind, id, document, version, sequence, position) to the item to yield, or
             returns None to skip the change.
         skipped: Sequence numbers to skip.
+        base: Added to the engine's sequence numbers. `since=0` still means the start of the log.
+        stamped: Changes have their timestamp instead of their position.
     """
 
     def __init__(
@@ -469,6 +480,8 @@ class ChangeReader(Iterator[Any]):
         filter: Mapping[str, Any] | None = None,
         make: Callable[[str, str, Document | None, int, int, int], object] | None = None,
         skipped: set[int] | None = None,
+        base: int = 0,
+        stamped: bool = False,
     ) -> None: ...
     @property
     def sequence(self) -> int: ...
@@ -499,6 +512,30 @@ def has_expired(engine: Engine) -> bool:
 
 def remove_expired(engine: Engine) -> None:
     """Remove the documents that have expired at the current, possibly fixed, time."""
+
+def set_applying(engine: Engine, applying: bool) -> None:
+    """Allow this thread, and no other, to change a replica, or allow none."""
+
+def set_engine_time(engine: Engine, ns: int) -> None:
+    """Set the time at which reads evaluate expiry. The steady clock advances it."""
+
+def track_checksum(collection: CollectionBase) -> None:
+    """Include a collection in documents_checksum. The first call reads all its documents."""
+
+def documents_checksum(engine: Engine) -> int:
+    """Return the checksum of the tracked collections. Call it on the applying thread."""
+
+def catalog_version(engine: Engine) -> int:
+    """Return a counter of the engine's catalog changes since it was opened."""
+
+def next_collection_number(engine: Engine) -> int:
+    """Return the number that the next collection gets."""
+
+def skip_collection_numbers(engine: Engine, number: int) -> None:
+    """Give the next collection a number of at least `number`."""
+
+def check_memory(engine: Engine, size: int) -> None:
+    """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
 
 @final
 class Marker:

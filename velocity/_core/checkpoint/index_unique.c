@@ -106,7 +106,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
     vel_buffer keys = {0};
     size_t count;
     vel_status status;
-    int64_t now = clock_wall_ns();
+    int64_t now = engine_now(w->e);
     index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
     while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
         const uint8_t *at = keys.data;

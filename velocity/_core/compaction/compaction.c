@@ -303,7 +303,9 @@ static vel_status compact_pass(compaction *k) {
     for (uint32_t position = 0; !status;) {
         pthread_mutex_lock(&e->commit_lock);
         k->started_stamp = clock_wall_ns();  /* timestamps may be ahead of it, and later rewind */
-        if (k->started_stamp > e->stamps.last) k->started_stamp = e->stamps.last;
+        /* In a deterministic engine, the next batch may have the last timestamp again. */
+        int64_t passed = e->stamps.last - (e->options.deterministic && e->stamps.last);
+        if (k->started_stamp > passed) k->started_stamp = passed;
         k->stamp_steps = e->stamps.steps;
         k->picker.held = changes_held(e);
         uint32_t count = e->log.count;

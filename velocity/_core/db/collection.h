@@ -63,6 +63,9 @@ typedef struct vel_collection {
     uint64_t changed_mask;
     /* change_count before and after the latest consecutive removals by expiry or eviction. */
     uint64_t automatic_begin, automatic_end;
+    /* Used only by the thread that applies a replicated log (write/replica.h). */
+    bool tracked;             /* `checksum` is maintained */
+    uint64_t checksum;
 } vel_collection;
 
 VEL_INLINE bool collection_dropped(const vel_collection *c) {

@@ -72,6 +72,8 @@ struct vel_engine {
                                * completes (checkpoint/warm_up.h) */
     bool warm_up_failed;      /* a document could not be loaded */
     struct vel_write *marker;  /* owned by the caller; may be NULL (write/deterministic.h) */
+    const void *applier;      /* atomic: the thread that may change a replica; NULL: none */
+    int64_t clock_offset;     /* atomic: engine_now minus the steady clock; 0: use the wall clock */
     int lock_fd;
     bool opened;              /* engine_open has finished */
     uint64_t recovered_seq;   /* last sequence number in the log at open */
@@ -194,6 +196,24 @@ VEL_INLINE uint64_t engine_hash(const vel_engine *e, const void *id, size_t id_s
 void engine_hash_mask_set(uint64_t mask);
 uint64_t engine_hash_mask(void);
 
+/* Whether this thread may change the documents and the catalog. */
+VEL_INLINE bool engine_may_change(const vel_engine *e) {
+    return !e->options.replica ||
+           atomic_get_relaxed(&e->applier) == (const void *)(uintptr_t)pthread_self();
+}
+VEL_INLINE void engine_set_applier(vel_engine *e, bool applying) {
+    atomic_set_relaxed(&e->applier, applying ? (const void *)(uintptr_t)pthread_self() : NULL);
+}
+
+/* The time at which reads evaluate expiry, in ns since 1970. A replica has its cluster's time. */
+VEL_INLINE int64_t engine_now(const vel_engine *e) {
+    int64_t offset = atomic_get_relaxed(&e->clock_offset);
+    return offset && !clock_is_fixed() ? clock_steady_ns() + offset : clock_wall_ns();
+}
+VEL_INLINE void engine_set_clock(vel_engine *e, int64_t now) {
+    atomic_set_relaxed(&e->clock_offset, now - clock_steady_ns());
+}
+
 /* The time of the next expiry in ns, or INT64_MAX if there is none. Takes no lock. */
 VEL_INLINE int64_t engine_next_expiry(const vel_engine *e) {
     return atomic_get_acquire(&e->expiry.next);
@@ -205,7 +225,7 @@ VEL_INLINE bool engine_is_due(const vel_engine *e, int64_t now) {
 }
 /* engine_is_due at the current time. Avoids reading the clock if no document has an expiry. */
 VEL_INLINE bool engine_is_due_now(const vel_engine *e) {
-    return engine_is_due(e, INT64_MAX - 1) && engine_is_due(e, clock_wall_ns());
+    return engine_is_due(e, INT64_MAX - 1) && engine_is_due(e, engine_now(e));
 }
 
 #endif

@@ -14,6 +14,8 @@ typedef struct {
     bool bounded;
     bool sync_writes;
     bool deterministic;  /* writes and their times come from a replicated log (clock_set_fixed) */
+    bool replica;             /* only the thread that applies the log may change it */
+    bool soft_limit;          /* max_memory rejects only new writes (write/soft_limit.h) */
     bool monotonic_stamps;    /* timestamps never rewind, because other nodes compare them */
     uint64_t cache_size, max_memory;  /* bytes; max_memory 0: unlimited */
     int64_t flush_interval;   /* ns */

@@ -23,15 +23,26 @@ int64_t stamp_rewind(vel_engine *e) {
     return s->last;
 }
 
-bool stamp_forget_cleaned(vel_engine *e) {
-    engine_requires_lock(e);
-    int64_t now = clock_wall_ns();
-    bool ahead = are_ahead(&e->stamps, now);
-    for (uint32_t i = 0; ahead && i < e->log.count; i++) {
-        if (e->log.list[i]->cleaned_stamp <= now) continue;
+static void forget_cleaned_after(vel_engine *e, int64_t time) {
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        if (e->log.list[i]->cleaned_stamp <= time) continue;
         e->log.list[i]->cleaned_stamp = 0;
         e->stamps.unsaved = true;
     }
+}
+
+bool stamp_forget_cleaned(vel_engine *e) {
+    engine_requires_lock(e);
+    int64_t now = clock_wall_ns();
+    if (are_ahead(&e->stamps, now)) forget_cleaned_after(e, now);
+    return e->stamps.unsaved;
+}
+
+bool stamp_step_back(vel_engine *e, int64_t now) {
+    engine_requires_lock(e);
+    e->stamps.last = now;
+    e->stamps.steps++;
+    forget_cleaned_after(e, now - 1);
     return e->stamps.unsaved;
 }
 

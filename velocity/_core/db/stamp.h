@@ -34,6 +34,8 @@ VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64
 /* Reset every cleaned_stamp that is in the future, because it prevents a rewind. Returns whether
  * the manifest must be stored; the caller clears `unsaved` after storing it. */
 bool stamp_forget_cleaned(struct vel_engine *e);
+/* Rewind to `now`, which a replicated log dictates. Returns the same as stamp_forget_cleaned. */
+bool stamp_step_back(struct vel_engine *e, int64_t now);
 /* The newest document's timestamp if it is in the future, otherwise 0. */
 int64_t stamp_future(const struct vel_engine *e);
 

@@ -46,6 +46,7 @@ typedef struct vel_write {
     int64_t expected_stamp;
     int64_t expiry;                /* absolute, ns; 0: none */
     uint64_t version;              /* out: the new version; 0 for deletes and checks */
+    uint64_t checksum_change;      /* out, in tracked collections (write/replica.h) */
 } vel_write;
 
 /* Initialize an operation with no conditions, fields or expiry. It assigns each member, because

@@ -110,7 +110,7 @@ static vel_status report_one(vel_engine *e, vel_collection *c, search *s, const 
                                     s->error);
     if (status || !found.ref) return status;
     record_read(found.record ? found.record : e->scratch.data + found.scratch_at, &r);
-    if (engine_is_expired(r.expiry)) return VEL_OK;
+    if (engine_is_expired(e, r.expiry)) return VEL_OK;
     status = validate(s, &r, &violation);
     if (status != VEL_E_SCHEMA || is_reported(report, id, size)) return VEL_OK;
     status = put_text(report, id, size);
@@ -179,7 +179,7 @@ vel_status evolve_check(vel_engine *e, vel_collection *c, vel_index *const *inde
 typedef struct {
     vel_collection *c;
     const vel_schema *schema;
-    vel_buffer ids;          /* of one slice of the walk: u16 size, bytes */
+    vel_buffer ids;          /* those to rewrite next: u16 size, bytes */
     size_t count;
     uint64_t filled;
     vel_error *error;
@@ -195,6 +195,11 @@ static vel_status visit_fill(void *context, vel_engine *e, const uint8_t *record
     return put_text(&x->ids, r.id, r.id_size);
 }
 
+static int compare_ids(const void *a, const void *b) {
+    const vel_write *x = a, *y = b;
+    return bytes_order(x->id, x->id_size, y->id, y->id_size);
+}
+
 static vel_status fill_chunk(vel_engine *e, filler *x) {
     if (!x->count) return VEL_OK;
     vel_write *writes = malloc(x->count * sizeof *writes);
@@ -207,6 +212,7 @@ static vel_status fill_chunk(vel_engine *e, filler *x) {
         writes[i].flags = WRITE_KEEP_EXPIRY;
         at += 2 + size;
     }
+    if (e->options.deterministic) qsort(writes, x->count, sizeof *writes, compare_ids);
     vel_outcome outcome = {0};
     vel_status status = VEL_OK;
     /* Small batches, so that other writers are not stalled. */
@@ -227,7 +233,8 @@ vel_status evolve_fill(vel_engine *e, vel_collection *c, uint64_t *count, vel_er
     vel_status status = VEL_OK;
     while (!status && !walk.done) {
         status = engine_visit_next(e, c, &walk, visit_fill, &x, error);
-        if (!status) status = fill_chunk(e, &x);
+        /* The order of the walk differs between replicas, so they sort all ids first. */
+        if (!status && (walk.done || !e->options.deterministic)) status = fill_chunk(e, &x);
     }
     buffer_free(&x.ids);
     *count = x.filled;

@@ -46,6 +46,7 @@ struct vel_slab {
     uint64_t used;          /* bytes of allocated blocks, rounded up to their class; likewise */
     uint64_t budget;        /* limit on `memory + charged`; 0: none */
     uint64_t charged;       /* external bytes charged to the budget (name dictionary, heap, ...) */
+    bool soft;              /* the budget releases spares, but no allocation fails because of it */
     bool spare_needed;      /* a spare huge-page region should be preallocated; commit lock */
     bool has_preallocator;  /* a thread services spare_needed; commit lock */
     bool trims;             /* slab_trim has mappings of large blocks to release; commit lock */

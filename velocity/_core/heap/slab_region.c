@@ -108,6 +108,7 @@ static uint32_t spare_take(vel_slab *s, bool huge) {
 vel_status slab_memory_take(vel_slab *s, uint64_t bytes) {
     while (s->budget && s->memory + s->charged + bytes > s->budget) {
         if (slab_large_spare_drop(s)) continue;
+        if (!s->p->spare_count && s->soft) break;
         if (!s->p->spare_count) return VEL_E_MEMORY_LIMIT;
         region_unmap(s, spare_remove(s, s->p->spare_count - 1));
     }

@@ -111,7 +111,7 @@ static inline vel_status read_block(void *context, const uint8_t *block) {
     }
     uint32_t size = record_size(record);
     if (engine_hash(e, record_id(record), record_id_size(record)) != read->hash ||
-        engine_is_expired(record_expiry(record))) {
+        engine_is_expired(e, record_expiry(record))) {
         r->arena->size = base;
         return VEL_OK;
     }

@@ -14,8 +14,8 @@
 #define PRELOAD_SAMPLE 16u
 #define GROUP_SIZE 16  /* keys in flight in a batch read; more bring no measurable gain */
 
-bool engine_is_expired(int64_t expiry) {
-    return vel_unlikely(expiry) && expiry <= clock_wall_ns();
+bool engine_is_expired(const vel_engine *e, int64_t expiry) {
+    return vel_unlikely(expiry) && expiry <= engine_now(e);
 }
 
 void engine_mark_visited(const vel_engine *e, const uint8_t *block) {
@@ -74,7 +74,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
             if (vel_unlikely(block_is_cold(e, block))) return VEL_BUSY;
             const uint8_t *record = block_record(e, block);
             if (vel_likely(record_has_id(record, id, id_size))) {
-                if (engine_is_expired(record_expiry(record))) return VEL_NOT_FOUND;
+                if (engine_is_expired(e, record_expiry(record))) return VEL_NOT_FOUND;
                 *out = ref;
                 return VEL_OK;
             }
@@ -209,7 +209,7 @@ static vel_status copy_if_match(void *context, const uint8_t *block) {
     if (status) return status;
     const uint8_t *record = s->out->data + s->at;
     if (!record_has_id(record, s->key->id, s->key->id_size) ||
-        engine_is_expired(record_expiry(record))) {
+        engine_is_expired(s->e, record_expiry(record))) {
         s->out->size = base;
         return VEL_OK;
     }

@@ -62,7 +62,7 @@ VEL_INLINE vel_status engine_read_block(vel_engine *e, const uint8_t *block, vel
 /* Check that the engine and the collection are usable. Call it after pinning, because close and
  * drop wait for pins before they free memory. */
 vel_status engine_readable(const vel_engine *e, const vel_collection *c);
-bool engine_is_expired(int64_t expiry);  /* at the current time; expiry 0: never */
+bool engine_is_expired(const vel_engine *e, int64_t expiry);  /* at engine_now; expiry 0: never */
 /* Check that the operation read from `offset` of a segment is an intact put of a document. Returns
  * VEL_OK or VEL_E_CORRUPT. */
 vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,

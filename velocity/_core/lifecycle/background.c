@@ -16,10 +16,15 @@
 #define THROTTLE_MAX ((int64_t)250000000)  /* ns */
 #define THROTTLE_FACTOR 8
 
+/* When the flusher must next reap, or INT64_MAX. In a deterministic engine the log does that. */
+static int64_t next_reap(const vel_engine *e) {
+    return e->options.deterministic ? INT64_MAX : engine_next_expiry(e);
+}
+
 /* Nanoseconds until the flusher has work: 0 for now, -1 if none is pending. Sets flusher_idle
  * accordingly, under the lock that writers hold. */
 static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
-    int64_t delay = -1, next = engine_next_expiry(e);
+    int64_t delay = -1, next = next_reap(e);
     pthread_mutex_lock(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
@@ -217,7 +222,7 @@ static void wait_for_more_writes(vel_engine *e) {
     int64_t left, end = clock_monotonic_ns() + e->options.flush_interval;
     while (!e->stop && (left = end - clock_monotonic_ns()) > 0) {
         start_requested(e);
-        int64_t next = engine_next_expiry(e);
+        int64_t next = next_reap(e);
         int64_t until = next == INT64_MAX ? left : next - clock_wall_ns();
         if (until <= 0) return;
         cond_wait_ns(&e->flusher_wake, &e->wake_lock, until < left ? until : left);

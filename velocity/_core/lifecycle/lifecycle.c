@@ -59,6 +59,7 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     uint64_t budget = o->max_memory - reserved;
     bool is_cache = engine_is_cache(e);
     if (!status) status = slab_open(&e->slab, o->bounded && !is_cache ? 0 : budget);
+    e->slab.soft = o->soft_limit;
     if (!status && o->bounded) status = cache_open(&e->cache, is_cache ? budget : o->cache_size);
     if (!status && is_cache) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
     if (!status && e->directory) status = open_directory(e, error);

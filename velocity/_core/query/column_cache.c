@@ -89,7 +89,7 @@ static bool populate(vel_engine *e, vel_collection *c, const column_request *r) 
 /* Reap due documents and return whether none is left, since rows do not store expiry times. */
 static bool none_expired(vel_engine *e) {
     vel_error error;
-    int64_t now = clock_wall_ns();
+    int64_t now = engine_now(e);
     bool more = true;
     while (more && !engine_reap(e, now, &more, &error)) {}
     return !engine_is_due(e, now);

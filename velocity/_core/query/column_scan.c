@@ -146,7 +146,7 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
 
 vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,
                             vel_error *error) {
-    s->columns.now = clock_wall_ns();
+    s->columns.now = engine_now(e);
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) return status;
     if (memory_order_is_faster(e, c)) return read_memory(e, c, s);

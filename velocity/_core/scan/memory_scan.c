@@ -88,7 +88,7 @@ vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
             status = engine_visit_next(e, c, walk, visit, context, error);
         return status;
     }
-    visitor v = {e, visit, context, clock_wall_ns()};
+    visitor v = {e, visit, context, engine_now(e)};
     memory_marks marks = {0};
     size_t count;
     epoch_slot *slot = epoch_pin_take();

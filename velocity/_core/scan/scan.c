@@ -20,7 +20,8 @@ static inline vel_status visit_block(void *context, const uint8_t *block) {
     const uint8_t *record;
     vel_status status = engine_read_block(v->e, block, &v->cold, &record, v->error);
     if (status) return status;
-    return engine_is_expired(record_expiry(record)) ? VEL_OK : v->visit(v->context, v->e, record);
+    if (engine_is_expired(v->e, record_expiry(record))) return VEL_OK;
+    return v->visit(v->context, v->e, record);
 }
 
 vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,

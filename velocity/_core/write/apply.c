@@ -14,6 +14,7 @@
 #include "write/ids.h"
 #include "write/request_mark.h"
 #include "write/slots.h"
+#include "write/soft_limit.h"
 #include "write/undo.h"
 
 #define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
@@ -411,12 +412,13 @@ static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choos
         return apply_deterministic(e, w, count, choose, context, now, flags, outcome, error);
     if (engine_is_cache(e))
         return apply_evicting(e, w, count, choose, context, now, flags, outcome, error);
-    return apply_batch(e, w, count, choose, context, now, flags, outcome, error);
+    vel_status status = e->options.soft_limit ? soft_limit_check_batch(e, w, count, flags) : VEL_OK;
+    return status ? status : apply_batch(e, w, count, choose, context, now, flags, outcome, error);
 }
 
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
-    if (vel_unlikely(e->options.deterministic || engine_is_cache(e)))
+    if (vel_unlikely(e->options.deterministic || e->options.soft_limit || engine_is_cache(e)))
         return apply_any(e, writes, count, NULL, NULL, now, flags, outcome, error);
     return apply_chosen(e, writes, count, NULL, NULL, now, flags, outcome, error);
 }

@@ -7,6 +7,7 @@
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
+#include "value/checksum.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
@@ -362,12 +363,23 @@ VEL_INLINE vel_status plan_change(planner *b, vel_write *w, write_plan *p) {
     return VEL_OK;
 }
 
-static VEL_ONE_COPY vel_status plan_indexed_change(planner *b, size_t i, vel_write *w,
+/* The checksum of the record that is, or will be, in the hash table; 0 if there is none. */
+static uint64_t stored_checksum(const planner *b, const vel_write *w, const write_plan *p) {
+    vel_record r = p->record;
+    if (!r.size || (r.flags & RECORD_TOMBSTONE)) return 0;
+    r.body = plan_body(b->e, p);
+    return record_checksum(&r, w->collection->names);
+}
+
+/* plan_change for a collection that has indexes, or in a deterministic engine (step 0). */
+static VEL_ONE_COPY vel_status plan_derived_change(planner *b, size_t i, vel_write *w,
                                                    write_plan *p) {
     write_plan before = *p;
     b->merged.size = 0;
     vel_status status = plan_change(b, w, p);
-    return status ? status : plan_indexes(b, i, &before);
+    if (!status && w->collection->tracked && p->writes)
+        w->checksum_change = stored_checksum(b, w, p) - stored_checksum(b, w, &before);
+    return status || !w->collection->indexes ? status : plan_indexes(b, i, &before);
 }
 
 VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
@@ -397,8 +409,8 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         if ((flags & APPLY_WANT_CURRENT) && (status = copy_current(b, p))) return status;
         return VEL_MISMATCH;
     }
-    if (vel_likely(!w->collection->indexes)) status = plan_change(b, w, p);
-    else status = plan_indexed_change(b, i, w, p);
+    if (vel_likely(!w->collection->indexes && b->step)) status = plan_change(b, w, p);
+    else status = plan_derived_change(b, i, w, p);
     if (!status && i == 0 && (flags & APPLY_WANT_CURRENT)) status = copy_current(b, p);
     return status;
 }

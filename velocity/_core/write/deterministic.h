@@ -2,7 +2,8 @@
  *
  * While e->marker (the applied-position marker) is set, it is appended to every batch. So after a
  * crash the database records exactly which log entries it contains. Only the thread that applies
- * the log may write; it is recognized by its fixed time (clock_set_fixed).
+ * the log may write; it has a fixed time (clock_set_fixed), and a replica also requires
+ * engine_set_applier.
  */
 #ifndef VEL_DETERMINISTIC_H
 #define VEL_DETERMINISTIC_H

@@ -117,7 +117,7 @@ static vel_status reap_batch(vel_engine *e, int64_t now, bool *more, vel_error *
 
 vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error) {
     *more = false;
-    if (e->options.deterministic && !clock_is_fixed()) return VEL_OK;  /* only via the log */
+    if (e->options.deterministic) return VEL_OK;  /* only via the log */
     if (!engine_is_due(e, now) || atomic_get_relaxed(&e->log.failed)) return VEL_OK;
     if (vel_unlikely(atomic_get_acquire(&e->keyspaces.waiting))) {
         pthread_mutex_lock(&e->commit_lock);
@@ -131,3 +131,75 @@ vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error)
     return status;
 }
 
+/* --- deterministic engines -------------------------------------------------------------------- */
+
+typedef struct {
+    vel_buffer entries;  /* expiry_entry: all that were popped */
+    vel_buffer writes;   /* vel_write; `id` is an offset in the reaper's ids at first */
+} due_list;
+
+/* Pop one batch of entries, and add the deletes of their documents to the list. */
+static vel_status collect_due(vel_engine *e, int64_t now, due_list *list, reaper *r, bool *more,
+                              vel_error *error) {
+    size_t count;
+    if (buffer_reserve(&list->entries, REAP_BATCH * sizeof(expiry_entry))) return VEL_E_NOMEM;
+    expiry_entry *due = (expiry_entry *)(void *)(list->entries.data + list->entries.size);
+    vel_status status = take_due(e, now, due, &count, more, error);
+    list->entries.size += count * sizeof *due;
+    r->count = 0;
+    for (size_t i = 0; i < count && !status; i++) status = find_expired(e, &due[i], r, error);
+    if (!status) status = buffer_reserve(&list->writes, r->count * sizeof(vel_write));
+    for (size_t i = 0; i < r->count && !status; i++) {
+        r->writes[i].id = (const uint8_t *)(uintptr_t)r->id_at[i];
+        memcpy(list->writes.data + list->writes.size, &r->writes[i], sizeof(vel_write));
+        list->writes.size += sizeof(vel_write);
+    }
+    return status;
+}
+
+static int compare_documents(const void *a, const void *b) {
+    const vel_write *x = a, *y = b;
+    if (x->collection != y->collection) return x->collection->id < y->collection->id ? -1 : 1;
+    return bytes_order(x->id, x->id_size, y->id, y->id_size);
+}
+
+/* A document may be listed twice. Its second delete has no effect. */
+static vel_status delete_ordered(vel_engine *e, int64_t now, const due_list *list,
+                                 const uint8_t *ids, vel_error *error) {
+    vel_write *writes = (vel_write *)(void *)list->writes.data;
+    size_t count = list->writes.size / sizeof *writes;
+    vel_outcome outcome = {0};
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count; i++) writes[i].id = ids + (uintptr_t)writes[i].id;
+    if (count) qsort(writes, count, sizeof *writes, compare_documents);
+    for (size_t i = 0; i < count && !status; i += REAP_BATCH) {
+        size_t some = count - i < REAP_BATCH ? count - i : REAP_BATCH;
+        status = engine_apply(e, writes + i, some, now, 0, &outcome, error);
+    }
+    return status;
+}
+
+vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error) {
+    due_list list = {0};
+    reaper *r = calloc(1, sizeof *r);
+    vel_status status = VEL_OK;
+    error_begin(error);
+    if (!r) return VEL_E_NOMEM;
+    atomic_set_seq(&e->reaping, 1);
+    for (bool more = true; more && !status;) status = collect_due(e, now, &list, r, &more, error);
+    if (!status) status = delete_ordered(e, now, &list, r->ids.data, error);
+    const expiry_entry *due = (const expiry_entry *)(void *)list.entries.data;
+    size_t popped = list.entries.size / sizeof *due;
+    pthread_mutex_lock(&e->commit_lock);
+    if (!status) e->expired_count += list.writes.size / sizeof(vel_write);
+    bool restores = status && !expiry_reserve(&e->expiry, popped);
+    for (size_t i = 0; restores && i < popped; i++)
+        expiry_push(&e->expiry, due[i].expiry, due[i].collection, due[i].hash);
+    pthread_mutex_unlock(&e->commit_lock);
+    atomic_set_seq(&e->reaping, 0);
+    buffer_free(&list.entries);
+    buffer_free(&list.writes);
+    buffer_free(&r->ids);
+    free(r);
+    return status;
+}

@@ -8,6 +8,7 @@ counts and many groups run entirely in the core.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import NotFoundError, QueryError
@@ -35,12 +36,13 @@ class _Collections:
 
     def __init__(self, source: Collection) -> None:
         self._source = source
+        self._found: dict[str, Collection] = {}  # finding one may take a read barrier
 
     def existing(self, name: str) -> Collection | None:
-        try:
-            return self._source._sibling(name)
-        except NotFoundError:
-            return None
+        if name not in self._found:
+            with suppress(NotFoundError):
+                self._found[name] = self._source._sibling(name)
+        return self._found.get(name)
 
     def check(self, name: str) -> None:
         self.existing(name)
@@ -66,8 +68,9 @@ class _Collections:
         return len(collection) if known or path == "_id" else 0
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
+        collection = self.existing(name)
         try:
-            return _as_fields(self._source._sibling(name).find(filter))
+            return [] if collection is None else _as_fields(collection.find(filter))
         except NotFoundError:
             return []
 

@@ -15,6 +15,7 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.queries import Queries
 from velocity.py.embedded.search.index import search
+from velocity.py.embedded.watch import MakeEvent
 from velocity.py.language.id_field import names_id
 from velocity.py.language.projections import Project
 from velocity.py.records.search_hit import SearchHit
@@ -27,6 +28,7 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
     """A collection of an engine in this process."""
 
     __slots__ = ("_backend",)
+    _backend: Any  # an EmbeddedBackend
 
     def add(
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
@@ -34,6 +36,15 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         id = new_id()  # as in Collection, without the interception, which `insert` does in C
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id
+
+    def _change_reader(
+        self, since: int | None, position: int | None, filter: Any, make: MakeEvent
+    ) -> Any:
+        return self._backend.change_reader(self, since, position, filter, make)
+
+    def _sibling(self, name: str) -> Collection:
+        sibling: Collection = self._backend.sibling(name)
+        return sibling
 
     def _project(self, document: Document, project: Project) -> Document:
         return self._with_fields(document, project(document))

@@ -9,11 +9,19 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import Engine, Scan, count_calls, directory_owner, validated_fields
+from velocity._core.engine import (
+    ChangeReader,
+    Engine,
+    Scan,
+    count_calls,
+    directory_owner,
+    validated_fields,
+)
 from velocity._core.errors import ConfigError
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.handles import ProxyCollection
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backup.create import BackupReport, Summary, backup
 from velocity.py.config.settings import NAME_LEASE, Config
@@ -23,7 +31,7 @@ from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import pack, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
 from velocity.py.embedded.search.index import drop_index as drop_search_index
-from velocity.py.embedded.watch import Watch
+from velocity.py.embedded.watch import MakeEvent, Watch
 from velocity.py.language.arguments import sort_of
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.records.change_event import ChangeEvent
@@ -71,6 +79,8 @@ class EmbeddedBackend(Backend):
     """
 
     admin: EmbeddedAdmin
+    whole: Backend | None = None  # the database of a cluster node, if this is one of its parts
+    sequence_base = 0  # added to the sequence numbers of change streams
 
     def __init__(
         self, config: Config, collection_type: type[DirectCollection] = DirectCollection
@@ -112,6 +122,11 @@ class EmbeddedBackend(Backend):
 
     def collection(self, name: str) -> Collection:
         return self.local_collection(name)
+
+    def sibling(self, name: str) -> Collection:
+        """A collection that a pipeline names, which may be in another part of the database."""
+        handle = (self.whole or self).collection(name)
+        return handle._inner if type(handle) is ProxyCollection else handle
 
     def local_collection(self, name: str) -> DirectCollection:
         """A new handle of a collection in this engine."""
@@ -197,6 +212,17 @@ class EmbeddedBackend(Backend):
         since: int | ChangeEvent | None,
     ) -> Watch:
         return Watch(direct(collection), filter, since)
+
+    def change_reader(
+        self,
+        collection: DirectCollection,
+        since: int | None,
+        position: int | None,
+        filter: Any,
+        make: MakeEvent,
+    ) -> Any:
+        """Return the reader of a Watch."""
+        return ChangeReader(collection, since, position, filter, make, base=self.sequence_base)
 
 
 def embedded_backend(db: VelocityDB) -> EmbeddedBackend:

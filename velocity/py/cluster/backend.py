@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator
 from itertools import chain
+from operator import itemgetter
 from typing import Any
 
 from velocity._core.engine import CollectionBase
@@ -32,6 +33,7 @@ from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.replicated import ReplicatedBackend, collections_of
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_unique
+from velocity.py.cluster.state.history import per_node_base
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -46,6 +48,7 @@ from velocity.py.wire.frames import Channel
 
 REPLICA_SETTINGS = (
     "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
+    "timeout",
 )  # fmt: skip
 
 
@@ -63,11 +66,8 @@ class LocalCollection(DirectCollection):
     def _transaction_scope(self) -> str:
         return "local"
 
-    def _sibling(self, name: str) -> Collection:
-        return self._backend.local_collection(name)
-
     def _check_output(self, name: str) -> None:
-        if self._backend.part_of(name) is not None:
+        if self._backend._current_part_of(name) is not None:
             raise replicated_output()
 
 
@@ -102,6 +102,10 @@ class NodeBackend(EmbeddedBackend):
         self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
         self.replicated, self.eventual = replicated, self.node.state.eventual
         self.eventual.backend.shadow = self._replicated._handle
+        self.eventual.backend.whole = self
+        self.node.replica.belong_to(self)
+        self.node.replica.history.check_serving = self.node.check_serving
+        self.sequence_base = per_node_base(self.engine)
         self.sender = Sender(self.node)
         try:
             self._start(cluster, listener)
@@ -175,7 +179,7 @@ class NodeBackend(EmbeddedBackend):
         if name in self.eventual.numbers:
             return self.eventual
         try:
-            known = None if name == REPLICA_META else self.node.replica.db[name]
+            known = None if name == REPLICA_META else self.node.replica.reading(itemgetter(name))
         except NotFoundError:
             known = None
         if known is None or known.level != Consistency.EVENTUAL.level:
@@ -220,7 +224,7 @@ class NodeBackend(EmbeddedBackend):
 
     def list_collections(self) -> list[str]:
         self.node.read_barrier(self._config.timeout)
-        replicated = [name for name in self.node.replica.db if name != REPLICA_META]
+        replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
         return sorted([*super().list_collections(), *replicated])
 
     def create_collection(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from typing import Any, TypeVar
 
 from velocity._core.engine import Engine
+from velocity._core.errors import UnavailableError
 from velocity.py.api.cluster import Cluster
 from velocity.py.backends.embedded import EmbeddedAdmin
 from velocity.py.backup.create import BackupReport, Summary
@@ -15,8 +17,10 @@ from velocity.py.cluster.backup import backup_node, merged_engine, reject_increm
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
-from velocity.py.monitoring.alerts import clocks_alert, members_alert
+from velocity.py.monitoring.alerts import clocks_alert, members_alert, memory_alert
 from velocity.py.records.results import Stats
+
+T = TypeVar("T")
 
 
 class NodeAdmin(EmbeddedAdmin):
@@ -29,6 +33,22 @@ class NodeAdmin(EmbeddedAdmin):
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._node.state.engines)
 
+    def _reading(self, function: Callable[..., T], *args: Any) -> T:
+        """Return `function(*args)`, which uses the replica. A snapshot may replace that."""
+        return self._node.replica.reading(lambda _: function(*args))
+
+    def flush(self) -> None:
+        self._reading(super().flush)
+
+    def compact(self) -> int:
+        return self._reading(super().compact)
+
+    def refresh(self, timeout: float) -> None:
+        self._reading(super().refresh, timeout)
+
+    def calls(self) -> dict[str, dict[str, Any]]:
+        return self._reading(super().calls)
+
     def backup(
         self,
         file: str | os.PathLike[str],
@@ -36,30 +56,47 @@ class NodeAdmin(EmbeddedAdmin):
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
         self._node.read_barrier(self._config.timeout)
-        return backup_node(self.engines(), file, since, progress)
+        return self._reading(lambda: backup_node(self.engines(), file, since, progress))
 
     def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
         reject_incremental(before)
         self._node.read_barrier(self._config.timeout)
-        return merged_engine(self.engines(), self._directory)
+        return self._merged()
+
+    @contextmanager
+    def _merged(self) -> Iterator[Engine]:
+        with ExitStack() as stack:
+            yield self._reading(
+                lambda: stack.enter_context(merged_engine(self.engines(), self._directory))
+            )
 
     def cluster(self) -> Cluster:
         return Cluster(ClusterAdmin(self._node, self._config.timeout))
 
     def stats(self) -> Stats:
-        counters = merged_stats(self._engine, self._node.state.engines)
-        return self._stats({**counters, "lag": self._node.lag(), "term": self._node.term})
+        node = self._node
+        counters = self._reading(lambda: merged_stats(self._engine, node.state.engines))
+        own = {"lag": node.lag(), "term": node.term, "diverged": int(node.divergence is not None)}
+        return self._stats({**counters, **own})
 
     def _checks(self) -> dict[str, str]:
         if leader := self._node.leader:
             found = f"ok: the leader is {leader}{self._node.transport.describe_errors()}"
         else:
             found = self._node.describe_outage()
-        return merged_checks(self._engine, self._node.state.engines, {"cluster": found})
+        state = self._node.state
+        checks = {"cluster": found, "replica": self._node.divergence or "ok"}
+        with suppress(UnavailableError):
+            if not state.replica.is_swapping:
+                return self._reading(lambda: merged_checks(self._engine, state.engines, checks))
+        checks["replica"] = self._node.divergence or "ok: installing a snapshot"
+        return merged_checks(self._engine, [state.eventual.engine], checks)
 
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         alerts = super()._alerts(checks)
         alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
+        if self._config.max_memory is not None:
+            alerts["memory"] = memory_alert(self._node.state.engines, self._config.max_memory)
         members = self.cluster().members()
         dead = {each.node_id: each.error for each in members if each.state == "dead"}
         return {**alerts, "cluster": members_alert(self._node.lags(), dead)}

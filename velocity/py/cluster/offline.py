@@ -140,6 +140,7 @@ class OfflineBackend(EmbeddedBackend):
             def part(name: str) -> EmbeddedBackend:
                 directory = os.path.join(str(config.data_dir), name)
                 backend = EmbeddedBackend(replace(config, data_dir=directory))
+                backend.whole = self
                 stack.callback(backend.close)
                 return backend
 

@@ -77,6 +77,7 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
 
     Raises SchemaError, listing the first documents that do not conform, or UniqueError.
     """
+    collection._engine.check_changeable()
     with _schema_lock:
         before = stored_schema(read_metadata(collection))
         old, new = _indexes(before), _indexes(schema)

@@ -125,6 +125,7 @@ def index_definition(
 @uninterrupted
 def create(collection: CollectionBase, index: IndexDefinition) -> None:
     """Build an index and store its definition."""
+    collection._engine.check_changeable()
     with _lock_of(collection, index.name):
         _create(collection, index._asdict())
 

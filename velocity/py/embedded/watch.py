@@ -14,10 +14,10 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from types import TracebackType
-from typing import Any
+from typing import Any, Protocol
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, CollectionBase, detect_fork
+from velocity._core.engine import detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity._core.foreign import plain
@@ -28,6 +28,17 @@ from velocity.py.runtime.threads import native_lock, wait_cooperatively
 
 SLICE = 0.25  # seconds between checks for signals during a wait
 SEQUENCE_MAX = 2**63 - 1
+
+MakeEvent = Callable[..., ChangeEvent | None]  # takes an event's fields; None skips the change
+
+
+class Watchable(Protocol):
+    """A collection of an engine in this process."""
+
+    def _change_reader(
+        self, since: int | None, position: int | None, filter: Any, make: MakeEvent
+    ) -> Any:
+        """Return a ChangeReader, or an object with its interface."""
 
 
 class Watch(Iterator[ChangeEvent]):
@@ -42,14 +53,14 @@ class Watch(Iterator[ChangeEvent]):
 
     def __init__(
         self,
-        collection: CollectionBase,
+        collection: Watchable,
         filter: Mapping[str, Any] | None = None,
         since: int | ChangeEvent | None = None,
     ) -> None:
-        make: Callable[..., ChangeEvent | None] = ChangeEvent
+        make: MakeEvent = ChangeEvent
         if isinstance(filter, Mapping) and names_id(filter):
             make, filter = _id_filter(filter), None
-        self._begin(ChangeReader(collection, *_start_position(since), filter, make))
+        self._begin(collection._change_reader(*_start_position(since), filter, make))
 
     def _begin(self, reader: Any) -> None:
         self._reader = reader
@@ -138,7 +149,7 @@ class Watch(Iterator[ChangeEvent]):
         self._reader.stop()
 
 
-def _id_filter(filter: Mapping[str, Any]) -> Callable[..., ChangeEvent | None]:
+def _id_filter(filter: Mapping[str, Any]) -> MakeEvent:
     """Return an event factory for a filter on "_id", which encoded bodies do not contain.
 
     The factory returns None for a change that does not match. A removal is matched only by its id.

@@ -11,8 +11,11 @@ import re
 import shutil
 import time
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 
+from velocity._core.engine import Engine, check_memory
+from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.config.sizes import shown
@@ -44,6 +47,21 @@ def disk_alert(directory: str) -> str | None:
         f"warning: only {shown(disk.free)} of {shown(disk.total)} are free on the disk of "
         f"{directory}. Free some space: writes fail when the disk is full"
     )
+
+
+def memory_alert(replicated: Iterable[Engine], limit: int) -> str | None:
+    """Return an alert if the writes of other nodes have taken an engine beyond max_memory."""
+    try:
+        for engine in replicated:
+            with suppress(DatabaseClosedError):  # a snapshot is replacing it
+                check_memory(engine, 0)
+    except MemoryLimitError:
+        return (
+            f"warning: the replicated collections exceed max_memory ({shown(limit)}), so this "
+            "node rejects new writes. It still stores those that other nodes accept. Delete "
+            "documents, or increase max_memory on all nodes"
+        )
+    return None
 
 
 def clock_alert(check: str, now: datetime) -> str | None:

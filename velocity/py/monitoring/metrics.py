@@ -34,6 +34,10 @@ GAUGES = {
         "Progress of the least advanced index build, 0 to 1.",
     ),
     "lag_seconds": ("lag", "Replication lag behind the owner or the cluster leader, in seconds."),
+    "replica_diverged": (
+        "diverged",
+        "1 if this node's replica differs from the cluster's and is not served, else 0.",
+    ),
     "clients": ("clients", "Number of client connections."),
     "uptime_seconds": ("uptime", "Seconds since the database was opened."),
 }

@@ -79,7 +79,7 @@ cdef class Scan:
             if item is None:
                 continue
             document = <Document>item
-            if not engine_is_expired(record_expiry(document._record)):
+            if not engine_is_expired(self.collection.e, record_expiry(document._record)):
                 return document.id if self.ids else document
         return None
 

@@ -29,6 +29,8 @@ cdef class ChangeReader:
     cdef Filter filter              # None: every change
     cdef object make                # builds the events; None: they are tuples
     cdef set skipped                # sequence numbers to skip, or None
+    cdef uint64_t base              # added to the engine's sequence numbers
+    cdef bint stamped               # changes have their timestamp instead of their position
     cdef object ready               # deque of decoded changes not yet returned
     cdef vel_buffer items
     cdef size_t count, at           # number and offset of the undecoded changes in `items`
@@ -36,13 +38,15 @@ cdef class ChangeReader:
     cdef bint reading               # guards against reentry from a finalizer or signal handler
 
     def __cinit__(self, CollectionBase collection not None, since=None, position=None, filter=None,
-                  make=None, set skipped=None):
+                  make=None, set skipped=None, uint64_t base=0, bint stamped=False):
         cdef uint64_t floor = 0, newest = 0
         cdef uint64_t at = CHANGES_NOW if since is None else since
         cdef uint32_t start_position = 0xFFFFFFFF if position is None else position
         cdef vel_status status
         collection._check()
-        self.collection = collection
+        if since:  # 0 is the start of every log, and a number below `base` is beyond its end
+            at = at - base if at >= base else CHANGES_NOW - 1
+        self.collection, self.base, self.stamped = collection, base, stamped
         if filter is not None:
             self.filter = collection._filter(filter)
         self.make, self.skipped = make, skipped
@@ -51,7 +55,7 @@ cdef class ChangeReader:
             status = changes_open_reclaiming(&self.r, collection.e, collection.c, at,
                                              start_position, &floor, &newest)
         if status == VEL_NOT_FOUND:
-            raise HistoryLostError(history_text(collection, at, floor, newest), floor)
+            raise HistoryLostError(history_text(since, base, floor, newest), base + floor)
         if status:
             collection._check()
             raise_status(collection.e, status, NULL)
@@ -66,7 +70,7 @@ cdef class ChangeReader:
     @property
     def sequence(self):
         """The sequence number up to which the feed has been read."""
-        return self.r.seq
+        return self.base + self.r.seq
 
     def __iter__(self):
         return self
@@ -109,7 +113,7 @@ cdef class ChangeReader:
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(
                 f"the change stream of collection {self.collection.name!r} fell too far behind: "
-                f"the changes after sequence {self.r.seq} are no longer retained. {WATCH_AGAIN}")
+                f"the changes after sequence {self.sequence} are no longer retained. {WATCH_AGAIN}")
         if status:
             self.collection._check()
             raise_status(self.collection.e, status, &error)
@@ -146,7 +150,8 @@ cdef class ChangeReader:
             document = None
             if not item.deletes:
                 document = document_new(self.collection._hold(), self.collection.c.names, record)
-            change = (kind_of_change(item, &r), id, document, r.version, item.seq, item.position)
+            change = (kind_of_change(item, &r), id, document, r.version, self.base + item.seq,
+                      r.modified if self.stamped else item.position)
             if self.make is not None:
                 change = self.make(*change)
             if change is not None:
@@ -161,7 +166,7 @@ cdef class ChangeReader:
         cdef int64_t ns = <int64_t>(seconds * 1e9)
         self.collection._check()
         with nogil:
-            status = changes_wait(&self.r, sequence, ns)
+            status = changes_wait(&self.r, sequence - self.base, ns)
             gil_request()
         gil_acquired()
         if status == VEL_E_CLOSED:
@@ -221,9 +226,12 @@ cdef str kind_of_change(const change_item *item, const vel_record *r):
 cdef str WATCH_AGAIN = "Read the collection again, then start a new change stream"
 
 
-cdef str history_text(CollectionBase c, uint64_t since, uint64_t floor, uint64_t newest):
-    if since > newest:
+cdef str history_text(uint64_t since, uint64_t base, uint64_t floor, uint64_t newest):
+    if base and since and not base <= since <= base + newest:
+        return (f"since={since} is not a sequence number of this node. Those of local and eventual "
+                f"collections are valid only on the node that issued them. {WATCH_AGAIN}")
+    if since > base + newest:
         return (f"since={since} is beyond the end of the log (sequence {newest}): it came from "
                 f"another database, or from a write lost in a crash. {WATCH_AGAIN}")
     return (f"the changes after since={since} were removed by compaction (the lowest valid value "
-            f"is {floor}). {WATCH_AGAIN}")
+            f"is {base + floor}). {WATCH_AGAIN}")

@@ -16,6 +16,8 @@ cdef class Engine:
         max_memory: The memory limit in bytes, or 0 for none.
         sync_writes: Sync each write before it returns.
         deterministic, monotonic_stamps: See replication/apply.pxi.
+        replica: Reject changes, except by the thread that has called set_applying.
+        soft_limit: Apply max_memory only to local writes (write/soft_limit.h).
 
     Raises DatabaseLockedError, CorruptionError, StorageError, MemoryLimitError or ConfigError.
     """
@@ -35,7 +37,7 @@ cdef class Engine:
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
                   double flush_interval=0.05, bint deterministic=False,
-                  bint monotonic_stamps=False):
+                  bint monotonic_stamps=False, bint replica=False, bint soft_limit=False):
         cdef vel_options options
         cdef vel_error error
         cdef vel_status status
@@ -54,6 +56,7 @@ cdef class Engine:
         options.bounded = bounded
         options.sync_writes = sync_writes
         options.deterministic, options.monotonic_stamps = deterministic, monotonic_stamps
+        options.replica, options.soft_limit = replica, soft_limit
         options.cache_size = cache_size
         options.max_memory = max_memory
         options.flush_interval = <int64_t>(flush_interval * 1e9)
@@ -124,6 +127,17 @@ cdef class Engine:
             follow_local_owner(self._root)
         return 0
 
+    def check_changeable(self):
+        """Raise unless this thread may change the database through this handle."""
+        self._check(True)
+        if not engine_may_change(self.e):
+            raise_status(self.e, VEL_E_READ_ONLY, NULL)
+
+    @property
+    def uuid(self):
+        """The identity of the database. A restored backup has a new one."""
+        return self.e.uuid[:16]
+
     @property
     def has_local_owner(self):
         """Whether each call first applies the writes of an owner in this process."""
@@ -190,7 +204,7 @@ cdef class Engine:
         cdef vel_error error
         cdef vel_status status
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
-        self._check(True)
+        self.check_changeable()
         cdef const char *bytes = encoded
         cdef size_t size = len(encoded)
         cdef const uint8_t *data = <const uint8_t *><const char *>metadata
@@ -208,7 +222,7 @@ cdef class Engine:
         cdef vel_error error
         cdef vel_status status
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
-        self._check(True)
+        self.check_changeable()
         cdef const char *bytes = encoded
         cdef size_t size = len(encoded)
         with nogil:
@@ -260,7 +274,7 @@ cdef class Engine:
         cdef vel_status status
         cdef const uint8_t *data = <const uint8_t *><const char *>metadata
         cdef size_t size = len(metadata)
-        self._check(True)
+        self.check_changeable()
         with nogil:
             status = catalog_set_metadata(self.e, collection.c, data, size, &error)
         count_catalog_change(self.root)

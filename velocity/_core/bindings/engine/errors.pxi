@@ -41,6 +41,8 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
             f"{error_location(error)}{text_of(error.what)}. {locked_advice()}", pid)
     if status == VEL_E_CLOSED:
         raise DatabaseClosedError("the database is closed")
+    if status == VEL_E_READ_ONLY and e != NULL and e.options.replica:
+        raise ReadOnlyError("cannot write: only the Raft log changes the replica of a cluster node")
     if status == VEL_E_READ_ONLY:
         raise ReadOnlyError("cannot write: the database was opened with read_only=True")
     if status == VEL_E_INVALID:

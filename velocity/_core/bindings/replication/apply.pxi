@@ -10,6 +10,9 @@ cdef extern from "base/base.h" nogil:
     void clock_set_fixed(int64_t ns)
     bint clock_is_fixed()
 
+cdef extern from "write/reap.h" nogil:
+    vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error)
+
 cdef extern from "write/plain_call.h" nogil:
     ctypedef struct vel_plain_call:
         int kind, require, flags
@@ -198,4 +201,17 @@ def has_expired(Engine engine):
 
 def remove_expired(Engine engine):
     """Remove the documents that have expired at the current, possibly fixed, time."""
-    engine._reap()
+    cdef vel_error error
+    cdef vel_status status
+    cdef vel_engine *e = engine.e
+    if not e.options.deterministic:
+        engine._reap()
+    elif engine_is_due_now(e):
+        engine.check_changeable()
+        with nogil:
+            status = engine_enter(e)
+            if not status:
+                status = engine_reap_ordered(e, clock_wall_ns(), &error)
+                engine_leave(e)
+        if status:
+            raise_status(e, status, &error)

@@ -25,6 +25,7 @@ from velocity.py.api.methods import Call, Target
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
+from velocity.py.cluster.state.history import per_node_base
 from velocity.py.config.settings import Config
 from velocity.py.embedded import indexes
 from velocity.py.embedded.evolve import stored_schema
@@ -53,7 +54,7 @@ class EventualConfig(Config):
     """Settings of an engine whose stamps other nodes compare with theirs."""
 
     def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "monotonic_stamps": True}
+        return {**super().engine_settings(), "monotonic_stamps": True, "soft_limit": True}
 
 
 class EventualCollection(DirectCollection):
@@ -97,6 +98,7 @@ class EventualBackend(EmbeddedBackend):
 
     def __init__(self, config: Config, node: str) -> None:
         super().__init__(config, EventualCollection)
+        self.sequence_base = per_node_base(self.engine)
         self._tombstone = {"node": node}
         self.numbers: dict[str, int] = {}  # of the collections, the same on all nodes
         self.clock_records: dict[str, DirectCollection] = {}  # by the name of the collection

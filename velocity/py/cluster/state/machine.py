@@ -16,7 +16,7 @@ from glob import glob
 from itertools import islice
 from typing import Any
 
-from velocity._core.engine import Engine
+from velocity._core.engine import Engine, catalog_version
 from velocity.py.api.methods import MERGE
 from velocity.py.backends.direct import direct
 from velocity.py.backup.restore import restore
@@ -51,6 +51,7 @@ class DocumentStateMachine:
         self._on_applied, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
         self._snapshot: Snapshot | None = None
+        self._arranged: int | None = None  # the replica's catalog version at the last `arrange`
         # Incremented whenever the log may have changed the set of eventual collections.
         self._catalog_version = 0
         # The last merge call from this node: catalog version, call, arguments without writes.
@@ -65,9 +66,7 @@ class DocumentStateMachine:
             self.replica.close()
             raise
         self.merger = Merger(self.eventual, name)
-        # If the merger is ahead, the installation of a snapshot was interrupted.
-        if self.merger.applied[0] <= self.replica.applied[0]:
-            self.eventual.arrange(self._layout())
+        self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
         self.eventual.backend.alone = len(self.members.all) == 1
@@ -154,6 +153,7 @@ class DocumentStateMachine:
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:
             self.replica.apply(index, term, batch, members)
+            self._follow_catalog()
             self.eventual.backend.alone = len(members.all) == 1
 
     def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
@@ -179,11 +179,16 @@ class DocumentStateMachine:
 
     def _on_batch_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         """Propagate the catalog changes of a batch that the replica has executed, then reply."""
-        if self.replica.catalog_changed:
-            self.replica.catalog_changed = False
-            self.eventual.arrange(self._layout())
-            self._catalog_version += 1
+        self._follow_catalog()
         self._on_applied(batch, replies)
+
+    def _follow_catalog(self) -> None:
+        """Make the eventual collections match the replica's catalog, unless they are ahead."""
+        version = catalog_version(self.replica.engine)
+        if version != self._arranged and self.merger.applied[0] <= self.replica.applied[0]:
+            self.eventual.arrange(self._layout())
+            self._arranged = version
+            self._catalog_version += 1
 
     def _layout(self) -> Layout:
         """Return the eventual collections that should exist.
@@ -202,7 +207,15 @@ class DocumentStateMachine:
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         return self.replica.last_entry_for(document, entries)
 
-    def stamp_of(self, document: Any) -> int:
+    def checksum(self) -> int:
+        """Return the checksum of the quorum and strong collections as of `replica.applied`."""
+        return self.replica.checksum()
+
+    def set_clock(self, now_ns: int) -> None:
+        """Set the cluster's time, at which reads of the replica evaluate expiry."""
+        self.replica.set_clock(now_ns)
+
+    def stamp_of(self, document: Any) -> int | None:
         return self.replica.stamp_of(document)
 
     def flush(self) -> None:
@@ -216,6 +229,7 @@ class DocumentStateMachine:
         if (
             snapshot is None
             or snapshot.failed
+            or (snapshot.at is not None and snapshot.obsolete)
             or (snapshot.at is not None and snapshot.at[0] < first)
         ):
             parts = [
@@ -252,5 +266,9 @@ class DocumentStateMachine:
         shutil.rmtree(staging)
         self._catalog_version += 1
         self.replica.install(replicated)
+        self._arranged = None
+        self.eventual.backend.alone = len(self.members.all) == 1
+        if (outgoing := self._snapshot) is not None:
+            outgoing.obsolete = True
         self.eventual.flush()
         self.release_snapshot()

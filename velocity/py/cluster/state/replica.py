@@ -1,17 +1,32 @@
 """The quorum and strong collections of a node: an engine that only the Raft log changes.
 
 Its contents are identical on all nodes, including versions and timestamps. Every engine batch also
-stores the applied index, and after a crash the node replays the log from there.
+stores the *marker*: the applied index, and the number of completed calls of the next entry. After a
+crash the node replays the log from there.
+
+Most calls are one batch, whose marker counts them as completed. The others are idempotent, and
+their markers are `running`, so a crash repeats them. Each entry ends by removing the documents that
+have expired, so the state at an index does not depend on when a node happened to remove them.
 """
 
 from __future__ import annotations
 
-import os
-import shutil
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, NamedTuple
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, NamedTuple, TypeVar
 
-from velocity._core.engine import BatchApplier, Marker, has_expired
+from velocity._core.engine import (
+    BatchApplier,
+    Marker,
+    check_memory,
+    has_expired,
+    next_collection_number,
+    remove_expired,
+    set_applying,
+    set_engine_time,
+    skip_collection_numbers,
+)
 from velocity._core.errors import (
     CorruptionError,
     DatabaseClosedError,
@@ -19,29 +34,44 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     StorageError,
+    UnavailableError,
     VelocityError,
 )
+from velocity._core.waiting import steady_clock
+from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE
 from velocity.py.backends.direct import direct
-from velocity.py.backends.embedded import EmbeddedBackend
-from velocity.py.backup.restore import restore
+from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
 from velocity.py.cluster.state.operations import Operations
-from velocity.py.config.settings import Config
+from velocity.py.cluster.state.replica_backend import (
+    ReplicaBackend,
+    ReplicaConfig,
+    remove_replaced,
+    stage,
+    swap,
+)
 from velocity.py.records.enums import Consistency
-from velocity.py.runtime.files import retry_interrupted, sync_directory
-from velocity.py.server.dispatch import parse
+from velocity.py.runtime.uninterrupted import uninterrupted
+from velocity.py.server.deadline import bounded
+from velocity.py.server.dispatch import WireCall, parse
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
-APPLIED = "at"  # the document in REPLICA_META with the applied index
+T = TypeVar("T")
+
+APPLIED = "at"  # the document in REPLICA_META that is the marker
 MEMBERS = "members"  # the document with the configuration as of that index
 BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
+SEVERAL_BATCHES = {"clear", "expire"}  # like catalog changes, these are repeated after a crash
+STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
 # Errors that are local to this node. It must stop, because the other nodes have applied the entry.
@@ -73,11 +103,9 @@ class _SessionState(NamedTuple):
     clock: int  # the time of its last batch
 
 
-class ReplicaConfig(Config):
-    """Settings of the replica engine. It need not sync writes, because the Raft log is durable."""
-
-    def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "deterministic": True, "sync_writes": False}
+def _put_session(meta: Any, session: int, state: _SessionState) -> tuple[Any, ...]:
+    stored = {"floor": state.floor, "seen": sorted(state.seen), "clock": state.clock}
+    return "put", meta, f"s{session:016x}", stored, None, None
 
 
 def is_merge(call: bytes) -> bool:
@@ -107,76 +135,119 @@ class Replica:
         start: int,
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
-        self._directory, self._settings, self._on_applied = directory, settings, applied
-        self.catalog_changed = False  # collections, schemas or indexes have changed
-        self._open()
-        if APPLIED not in self._meta:
-            self._store((start, 0), members)
-        self._load()
-
-    def _open(self) -> None:
-        if not os.path.exists(self._directory) and os.path.exists(f"{self._directory}.old"):
-            # `install` was interrupted between its two renames.
-            retry_interrupted(os.rename, f"{self._directory}.old", self._directory)
-        with fixed_time(1):  # recovery may complete work that a crash interrupted
-            backend = EmbeddedBackend(
-                ReplicaConfig(self._directory, **self._settings), ReplicaCollection
-            )
-            self.db, self.engine = VelocityDB(backend=backend), backend.engine
-            self._meta = direct(self.db.create_collection(REPLICA_META, if_not_exists=True))
-        self._operations = Operations(self.db, self._meta)
-        self._marker = Marker(self._meta, APPLIED)
-        methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
-        self._fast_apply = BatchApplier(
-            self._marker, methods, self.db._handles, _decode_call, _failed
-        )
+        self._directory, self._on_applied = directory, applied
+        self._config = ReplicaConfig(directory, **settings)
+        self._whole: Backend | None = None
+        self._time: tuple[int, float] | None = None  # the cluster's, and the steady clock's then
+        self._swapping = threading.Lock()  # held while a snapshot replaces the engine
+        self._swaps = 0  # the number of those that have completed
+        self.history = History(APPLIED, self.reading)
+        remove_replaced(directory)
+        self._open((start, members))
 
     def close(self) -> None:
         self.db.close()
+        self.history.close()
 
-    def _load(self) -> None:
-        at = self._meta[APPLIED].fields
-        self.applied = at["index"], at["term"]
-        self.members = Members.from_dict(self._meta[MEMBERS].fields)
+    def belong_to(self, whole: Backend) -> None:
+        """Set the database in which pipelines find the collections that the replica lacks."""
+        self._whole = embedded_backend(self.db).whole = whole
+
+    def _open(self, initial: tuple[int, Members] | None = None) -> None:
+        """Open the directory. `initial` is the applied index and configuration of a new one."""
+        db = self._open_engine()
+        try:
+            with _applying(db):
+                meta = direct(db.create_collection(REPLICA_META, if_not_exists=True))
+                if initial is not None and APPLIED not in meta:
+                    first = {"index": initial[0], "term": 0, "clock": 1, "calls": 0}
+                    with fixed_time(1):
+                        meta.put_many([(MEMBERS, initial[1].to_dict()), (APPLIED, first)])
+                reverted = _revert_metadata(db, meta[APPLIED].get("undo"))
+            if reverted:  # opening builds the indexes and installs the schema
+                db.close()
+                db = self._open_engine()
+            with _applying(db):
+                self._load(db)
+        except BaseException:
+            db.close()
+            raise
+
+    def _open_engine(self) -> VelocityDB:
+        return VelocityDB(backend=ReplicaBackend(self._config, self.history, self._whole))
+
+    def _load(self, db: VelocityDB) -> None:
+        self._meta = meta = direct(db[REPLICA_META])
+        engine, at = engine_of(db), meta[APPLIED].to_dict()
+        skip_collection_numbers(engine, at.get("next", 0))
+        with fixed_time(at["clock"] + 1):
+            if "next" not in at:  # 0.1.0 did not remove expired documents with each entry
+                remove_expired(engine)
+            if at.get("first") is None:
+                at.update(next=next_collection_number(engine), first=engine.stats()["sequence"] + 1)
+                meta.put(APPLIED, at)
+        self._checksum = Checksum(engine)
         self._clock: int = at["clock"]  # the time of the last call
         self._calls_done: int = at["calls"]  # calls of the next entry that are already applied
         self._sessions = {
             int(each.id[1:], 16): _SessionState(each["floor"], set(each["seen"]), each["clock"])
-            for each in self._meta.scan(prefix="s")
+            for each in meta.scan(prefix="s")
         }
+        self._operations = Operations(db, meta)
+        self._marker = Marker(meta, APPLIED)
+        methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
+        self._fast_apply = BatchApplier(self._marker, methods, db._handles, _decode_call, _failed)
+        self.db, self.engine = db, engine
+        self._set_engine_time()
+        frame, applied = engine.stats()["sequence"], sequence_of(at["index"] + 1, 0)
+        self.history.advance(Tip(db, meta, at["first"], frame, applied, last_begun(at)))
+        self.members: Members = Members.from_dict(meta[MEMBERS].fields)
+        self.applied: tuple[int, int] = at["index"], at["term"]
 
-    def _state(self, calls: int = 0) -> dict[str, Any]:
-        index, term = self.applied
-        return {"index": index, "term": term, "clock": self._clock, "calls": calls}
-
-    def _store(self, applied: tuple[int, int], members: Members, clock: int = 1) -> None:
-        self.applied, self.members, self._clock = applied, members, clock
-        with fixed_time(clock):
-            self._meta.put(MEMBERS, members.to_dict())
-            self._meta.put(APPLIED, self._state())
+    def _state(self, calls: int = 0, **more: Any) -> dict[str, Any]:
+        """Return the fields of the marker."""
+        return {
+            "index": self.applied[0],
+            "term": self.applied[1],
+            "clock": self._clock,
+            "calls": calls,
+            "next": next_collection_number(self.engine),  # a backup lacks it
+            "first": self.history.tip.first,
+            **more,
+        }
 
     def clear(self, names: Iterable[str]) -> None:
         """Remove the documents that predate the cluster. This must be the only node."""
         for name in names:
-            with fixed_time(self._clock):
+            with _applying(self.db), fixed_time(self._clock + 1):
                 self.db.collection(name).clear()
+
+    def checksum(self) -> int:
+        """Return the checksum of the catalog and the documents. Call it on the applying thread."""
+        return self._checksum.value()
 
     # --- applying entries ---
 
+    @uninterrupted  # else a catalog change would move to a thread that may not change the replica
     def apply(self, index: int, term: int, batch: CallBatch | None, members: Members) -> None:
-        is_new = batch is not None and (self._calls_done > 0 or not self.is_duplicate(*batch[:2]))
-        replies = self._execute(batch) if batch is not None and is_new else []
-        self.applied, self._calls_done = (index, term), 0
-        writes: list[tuple[Any, ...]] = [("put", self._meta, APPLIED, self._state(), None, None)]
-        if members != self.members:
-            self.members = members
-            writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
-        if batch is not None and is_new:
-            writes += self._record_batch(batch)
-        with fixed_time(self._clock):
-            self.engine.apply(writes)
-        if batch is not None and is_new:
+        if batch is not None and not self._calls_done and self.is_duplicate(*batch[:2]):
+            batch = None
+        with _applying(self.db):
+            replies = [] if batch is None else self._execute(batch)
+            sessions, writes = (self._sessions, []) if batch is None else self._record_batch(batch)
+            writes.append(
+                ("put", self._meta, APPLIED, self._state(index=index, term=term), None, None)
+            )
+            if members != self.members:
+                writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
+            with fixed_time(self._clock + 1):
+                frame = self.engine.apply_sequenced(writes)
+        sequence, tip = sequence_of(index + 1, 0), self.history.tip
+        self.history.advance(Tip(tip.db, tip.meta, tip.first, frame, sequence, sequence))
+        self.members, self.applied, self._calls_done = members, (index, term), 0
+        if batch is not None:
             self._on_applied(batch, replies)
+        self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
 
     def is_duplicate(self, session: int, number: int) -> bool:
         """Whether a batch was already applied.
@@ -186,41 +257,59 @@ class Replica:
         state = self._sessions.get(session)
         return state is not None and (number < state.floor or number in state.seen)
 
-    def _record_batch(self, batch: CallBatch) -> list[tuple[Any, ...]]:
-        """Mark a batch as applied in its session, and return the writes that persist this."""
+    def _record_batch(
+        self, batch: CallBatch
+    ) -> tuple[dict[int, _SessionState], list[tuple[Any, ...]]]:
+        """Return the sessions once a batch is applied, and the writes that persist them."""
         state = self._sessions.get(batch.session) or _SessionState(0, set(), 0)
         seen = {number for number in (*state.seen, batch.number) if number >= batch.floor}
-        self._sessions[batch.session] = _SessionState(batch.floor, seen, self._clock)
-        stored = {"floor": batch.floor, "seen": sorted(seen), "clock": self._clock}
-        writes: list[tuple[Any, ...]] = [
-            ("put", self._meta, f"s{batch.session:016x}", stored, None, None)
-        ]
-        if len(self._sessions) > SESSIONS_MAX:
-            oldest = min(self._sessions, key=lambda each: (self._sessions[each].clock, each))
-            del self._sessions[oldest]
+        state = _SessionState(batch.floor, seen, self._clock)
+        sessions = {**self._sessions, batch.session: state}
+        writes = [_put_session(self._meta, batch.session, state)]
+        if len(sessions) > SESSIONS_MAX:
+            oldest = min(sessions, key=lambda each: (sessions[each].clock, each))
+            del sessions[oldest]
             writes.append(("delete", self._meta, f"s{oldest:016x}", None, None, None))
-        return writes
+        return sessions, writes
 
     def _execute(self, batch: CallBatch) -> list[Reply]:
         """Execute the calls of a batch that are not applied yet."""
         replies: list[Reply] = [None] * self._calls_done
+        if not replies and batch.version >= 2 and batch.time < self._clock - STEP_BACK:
+            self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
-        while True:
-            state = self._state(len(replies))
-            self._fast_apply.run(batch.calls, state, replies)
-            self._clock = state["clock"]
-            if len(replies) == len(batch.calls):
-                return replies
-            call = _decode_call(batch.calls[len(replies)])
-            self._clock += 1
-            self._marker.set(self._state(len(replies) + 1))
-            try:
-                with fixed_time(self._clock):
-                    replies.append(self._execute_call(call, batch.version))
-            finally:
-                self._marker.set(None)
+        try:
+            while True:
+                state = self._state(len(replies))
+                self._fast_apply.run(batch.calls, state, replies)
+                self._clock = state["clock"]
+                if len(replies) == len(batch.calls):
+                    break
+                with fixed_time(self._clock + 1):
+                    replies.append(self._execute_call(batch, len(replies)))
+                self._clock += 1
+            with fixed_time(self._clock + 1):
+                if has_expired(self.engine):
+                    self._marker.set(self._state(len(replies), running=True))
+                    remove_expired(self.engine)
+        finally:
+            self._marker.set(None)
+        return replies
 
-    def _execute_call(self, call: dict[str, Any], version: int) -> Reply:
+    def _step_back(self, time: int) -> None:
+        """Return from a time that was ahead. Sessions from then must not outlast later ones."""
+        self._clock = time
+        self._sessions = {
+            session: state._replace(clock=min(state.clock, time))
+            for session, state in self._sessions.items()
+        }
+        writes = [_put_session(self._meta, *each) for each in self._sessions.items()]
+        with fixed_time(time):
+            self.engine.apply([*writes, ("put", self._meta, APPLIED, self._state(), None, None)])
+
+    def _execute_call(self, batch: CallBatch, done: int) -> Reply:
+        """Execute the call that follows `done` others."""
+        call = _decode_call(batch.calls[done])
         if call["method"] == MERGE:
             return None
         try:
@@ -230,13 +319,64 @@ class Replica:
                 f"the Raft log has a call of {call['method']!r}, which only a newer release "
                 "supports. Upgrade this node"
             ) from None
-        self.catalog_changed = self.catalog_changed or parsed.method.changes_catalog
+        if parsed.method.changes_catalog:
+            # The manifest changes without a batch. No earlier call may be repeated after that.
+            self._meta.put(APPLIED, self._state(done, running=True, undo=self._metadata(parsed)))
+        if parsed.method.changes_catalog or parsed.method.name in SEVERAL_BATCHES:
+            self._marker.set(self._state(done, running=True))
+        else:
+            self._marker.set(self._state(done + 1, clock=self._clock + 1))
         try:
-            return self._operations.run(parsed, version)
+            return self._operations.run(parsed, batch.version)
         except Exception as error:
             return _failed(error)
 
+    def _metadata(self, call: WireCall) -> list[Any] | None:
+        """Return the name and the metadata of a call's collection, for `_revert_metadata`."""
+        try:
+            collection = direct(self.db.collection(call.collection[0]))
+        except (VelocityError, TypeError, LookupError):  # the call has none, or will fail
+            return None
+        return [collection.name, self.engine.metadata(collection)]
+
     # --- reads and snapshots ---
+
+    @property
+    def is_swapping(self) -> bool:
+        """Whether a snapshot is replacing the engine, so that `reading` would wait."""
+        return self.engine.closed and self._swapping.locked()
+
+    def reading(self, function: Callable[[VelocityDB], T]) -> T:
+        """Return `function(db)`. If a snapshot replaces the replica, wait and call it again.
+
+        Raises UnavailableError if that takes longer than the timeout.
+        """
+        while True:
+            swaps = self._swaps
+            try:
+                return function(self.db)
+            except DatabaseClosedError:
+                if not self._swapping.acquire(timeout=bounded(self._config.timeout)):
+                    raise UnavailableError(
+                        "this node is installing a snapshot. Retry the call", "not-applied"
+                    ) from None
+                self._swapping.release()
+                if swaps == self._swaps:
+                    raise
+
+    def check_memory(self, size: int) -> None:
+        """Raise MemoryLimitError if `size` more bytes would exceed max_memory."""
+        self.reading(lambda db: check_memory(engine_of(db), size))
+
+    def set_clock(self, now: int) -> None:
+        """Evaluate expiry in reads at this time, in ns, advanced by the steady clock."""
+        self._time = now, steady_clock()
+        self._set_engine_time()
+
+    def _set_engine_time(self) -> None:
+        if self._time is not None:
+            now, then = self._time
+            set_engine_time(self.engine, now + int((steady_clock() - then) * 1e9))
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         """As StateMachine.last_entry_for. `document` is a collection name and an ID."""
@@ -249,41 +389,71 @@ class Replica:
 
     def quorum_read_key(self, name: str, id: Any) -> tuple[str, str] | None:
         """Return the key for a single-document quorum read, or None if that does not apply."""
-        try:
-            collection = self.db.collection(name)
-        except NotFoundError:
-            return None
-        if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
-            return None
-        # An invalid ID must raise here, not on every node. The check uses another collection, so
-        # that the cache does not count an extra access to the document.
-        self._meta.get(id)
-        return name, id
 
-    def stamp_of(self, document: Any) -> int:
-        name, id = document
-        found = self.db[name].get(id) if name in self.db else None
+        def key(db: VelocityDB) -> tuple[str, str] | None:
+            try:
+                collection = db.collection(name)
+            except NotFoundError:
+                return None
+            if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
+                return None
+            # An invalid ID must raise here, not on every node. The check uses another collection,
+            # so that the cache does not count an extra access to the document.
+            self._meta.get(id)
+            return name, id
+
+        return self.reading(key)
+
+    def stamp_of(self, document: Any) -> int | None:
+        """Return a document's stamp, 0 if it is absent, or None while the engine is replaced."""
+        (name, id), db = document, self.db
+        try:
+            found = db[name].get(id)
+        except NotFoundError:
+            return 0
+        except DatabaseClosedError:
+            return None
         return 0 if found is None else found._stamp
 
     def flush(self) -> None:
-        self.db.flush()
+        self.reading(VelocityDB.flush)
 
     def has_expired(self) -> bool:
-        return has_expired(self.engine)
+        return not self.is_swapping and has_expired(self.engine)
 
     def install(self, backup: str) -> None:
         """Replace the state with that of a backup, atomically with respect to crashes."""
-        staging = f"{self._directory}.new"
-        shutil.rmtree(staging, ignore_errors=True)
-        restore(backup, staging)
-        self.close()
-        old = f"{self._directory}.old"
-        retry_interrupted(os.rename, self._directory, old)
-        retry_interrupted(os.rename, staging, self._directory)
-        sync_directory(os.path.dirname(self._directory))
-        retry_interrupted(shutil.rmtree, old)
-        self._open()
-        self._load()
+        stage(backup, self._directory, APPLIED)
+        with self._swapping:
+            self.db.close()
+            swap(self._directory)
+            self._open()
+            self._swaps += 1
+        remove_replaced(self._directory)
+
+
+@contextmanager
+def _applying(db: VelocityDB) -> Iterator[None]:
+    """Allow this thread to change a replica within the block."""
+    engine = engine_of(db)
+    set_applying(engine, True)
+    try:
+        yield
+    finally:
+        set_applying(engine, False)
+
+
+def _revert_metadata(db: VelocityDB, undo: list[Any] | None) -> bool:
+    """Revert the schema and indexes to the start of an interrupted call that has changed no
+    document. Return whether they had changed.
+    """
+    if undo is None:
+        return False
+    engine, collection = engine_of(db), direct(db[undo[0]])
+    changed = engine.metadata(collection) != undo[1]
+    if changed:
+        engine.set_metadata(collection, undo[1])
+    return changed
 
 
 def _failed(error: Exception) -> Failure:

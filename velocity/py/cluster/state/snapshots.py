@@ -43,6 +43,7 @@ class Snapshot(Sequence[bytes]):
         self._parts, self._path = parts, path
         self.at: tuple[int, int] | None = None  # index and term; None until it is complete
         self.failed = False
+        self.obsolete = False  # the state that it is of has been replaced
         self._size = 0
         threading.Thread(target=self._run, name="velocity-snapshot", daemon=True).start()
 

@@ -1,0 +1,70 @@
+# The engines of a cluster node: checksum, clock, memory limit and write access. Included by
+# engine.pyx.
+
+cdef extern from "write/replica.h" nogil:
+    vel_status replica_track(vel_engine *e, vel_collection *c, vel_error *error)
+    uint64_t replica_checksum(const vel_engine *e)
+    void replica_skip_ids(vel_engine *e, uint32_t id)
+    void engine_set_applier(vel_engine *e, bint applying)
+    void engine_set_clock(vel_engine *e, int64_t now)
+
+cdef extern from "write/soft_limit.h" nogil:
+    vel_status soft_limit_check(vel_engine *e, uint64_t size, bint nonblock)
+
+
+def set_applying(Engine engine not None, bint applying):
+    """Allow this thread, and no other, to change a replica, or allow none."""
+    engine_set_applier(engine.e, applying)
+
+
+def set_engine_time(Engine engine not None, int64_t ns):
+    """Set the time at which reads evaluate expiry. The steady clock advances it."""
+    engine_set_clock(engine.e, ns)
+
+
+def track_checksum(CollectionBase collection not None):
+    """Include a collection in documents_checksum. The first call reads all its documents."""
+    cdef vel_error error
+    cdef vel_status status
+    collection._check()
+    with nogil:
+        status = replica_track(collection.e, collection.c, &error)
+    if status:
+        raise_status(collection.e, status, &error)
+
+
+def documents_checksum(Engine engine not None):
+    """Return the checksum of the tracked collections. Call it on the applying thread."""
+    engine._check()
+    return replica_checksum(engine.e)
+
+
+def catalog_version(Engine engine not None):
+    """Return a counter of the engine's catalog changes since it was opened."""
+    return (<Engine>engine.root)._catalog_changes
+
+
+def next_collection_number(Engine engine not None):
+    """Return the number that the next collection gets."""
+    return engine.e.next_collection_id
+
+
+def skip_collection_numbers(Engine engine not None, uint32_t number):
+    """Give the next collection a number of at least `number`."""
+    engine._check(True)
+    with nogil:
+        replica_skip_ids(engine.e, number)
+
+
+def check_memory(Engine engine not None, uint64_t size):
+    """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
+    cdef vel_engine *e = engine.e
+    cdef vel_status status = soft_limit_check(e, size, True)
+    if status == VEL_BUSY:
+        with nogil:
+            status = engine_enter(e)
+            if not status:
+                status = soft_limit_check(e, size, False)
+                engine_leave(e)
+    if status:
+        raise_status(e, status, NULL)

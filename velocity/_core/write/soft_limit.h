@@ -1,0 +1,21 @@
+/* soft_limit.h: max_memory for the replicated engines of a cluster node.
+ *
+ * Such an engine must store the writes that other nodes have accepted, so its allocations never
+ * fail at the limit. New writes are instead rejected before they begin.
+ *
+ * Threads: any.
+ */
+#ifndef VEL_SOFT_LIMIT_H
+#define VEL_SOFT_LIMIT_H
+
+#include "write/apply.h"
+
+/* Returns VEL_E_MEMORY_LIMIT if `size` more bytes would exceed max_memory, or VEL_BUSY if
+ * `nonblock` is set and memory must be reclaimed to decide. Requires: engine_enter, unless
+ * `nonblock` is set. */
+vel_status soft_limit_check(vel_engine *e, uint64_t size, bool nonblock);
+/* soft_limit_check for the local writes of a batch. It exempts deletes, the records of other nodes
+ * and the internal collections, which are local. */
+vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags);
+
+#endif

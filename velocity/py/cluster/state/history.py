@@ -1,0 +1,299 @@
+"""Change streams of quorum and strong collections, whose positions are the same on every node.
+
+An engine's own sequence numbers count its batches, which differ between nodes. The sequence number
+of a change is therefore that of its call: the index of the log entry, and the call's number in it.
+Every batch stores the marker (replica.py), from which the call of each change follows. A change's
+position counts the earlier changes of its call in its collection.
+
+In this module a *frame* is the engine's sequence number of a batch.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from operator import length_hint
+from typing import Any, NamedTuple
+
+from velocity._core.document import Document
+from velocity._core.engine import ChangeReader, Engine
+from velocity._core.errors import HistoryLostError, QueryError
+from velocity.py.api.database import VelocityDB
+from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.embedded.watch import MakeEvent
+from velocity.py.records.change_event import ChangeEvent
+from velocity.py.server.session import handle_of
+
+# The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both. All stay
+# below 2**53, so that they are exact in JSON.
+REPLICATED_BASE = 1 << 48
+PER_NODE_BASE = 1 << 52
+CALL_BITS = 20  # an entry has fewer calls than this can count
+FIRST_INDEX = 2  # of the first entry that can have calls
+
+WHOLE = sys.maxsize  # as a position: after all changes of a call
+SEEK_PRECISION = 1024  # frames; reading that many costs less than another step of the search
+WATCH_AGAIN = "Read the collection again, then start a new change stream"
+
+Position = tuple[int, int]  # a sequence number, and a position in its call
+Marker = Mapping[str, Any]
+
+
+def per_node_base(engine: Engine) -> int:
+    """Return the offset of the sequence numbers of a node's local or eventual collections.
+
+    It is random, so that other nodes reject these numbers.
+    """
+    return PER_NODE_BASE + int.from_bytes(engine.uuid, "little") % (PER_NODE_BASE // 2)
+
+
+def sequence_of(index: int, call: int) -> int:
+    """Return the sequence number of an entry's call. The first call is 1."""
+    return REPLICATED_BASE + (index << CALL_BITS) + call
+
+
+def last_begun(marker: Marker) -> int:
+    """Return the sequence number of the last call that had begun when a marker was stored."""
+    return sequence_of(marker["index"] + 1, marker["calls"] + marker.get("running", False))
+
+
+class Tip(NamedTuple):
+    """The end of a replica's history."""
+
+    db: VelocityDB
+    meta: DirectCollection
+    first: int  # the frame of the first marker that begins a valid history
+    frame: int
+    applied: int  # the sequence number that follows the last applied entry
+    begun: int  # `last_begun` at `frame`; above `applied` only before an interrupted entry resumes
+
+
+class History:
+    """The history of a replica, across snapshots.
+
+    Args:
+        marker_id: The ID of the marker document.
+        reading: Replica.reading.
+    """
+
+    tip: Tip
+
+    def __init__(self, marker_id: str, reading: Callable[[Callable[[Any], bool]], bool]) -> None:
+        self._marker_id, self.reading = marker_id, reading
+        self.changed = threading.Condition(threading.Lock())
+        self.closed = False
+        self.check_serving: Callable[[], object] = int  # raises if changes must not be delivered
+
+    def advance(self, tip: Tip) -> None:
+        with self.changed:
+            self.tip = tip
+            self.changed.notify_all()
+
+    def close(self) -> None:
+        with self.changed:
+            self.closed = True
+            self.changed.notify_all()
+
+    def markers(self, tip: Tip, frame: int) -> ChangeReader:
+        """Return a reader that yields (frame, marker) for the batches after `frame`."""
+
+        def make(kind: str, id: str, marker: Document | None, *numbers: int) -> Any:
+            return (numbers[1], marker) if id == self._marker_id else None
+
+        return ChangeReader(tip.meta, frame, filter={"calls": {"$exists": True}}, make=make)
+
+    def seek(self, tip: Tip, sequence: int) -> int:
+        """Return a frame that precedes all changes from `sequence` on. Raises HistoryLostError."""
+        if sequence > tip.begun:
+            return tip.frame
+        low, floor = self._oldest(tip)
+        if sequence <= floor:
+            raise HistoryLostError(
+                "this node no longer has the requested changes, because of compaction or a "
+                f"snapshot (the lowest valid value of since is {floor}). {WATCH_AGAIN}",
+                floor,
+            )
+        high = tip.frame
+        while high - low > SEEK_PRECISION:
+            middle = (low + high) // 2
+            if self._next_marker(tip, middle)[1] < sequence:
+                low = middle
+            else:
+                high = middle
+        return low
+
+    def _oldest(self, tip: Tip) -> tuple[int, int]:
+        """Return `_next_marker` for the start of the retained history."""
+        frame = tip.first - 1
+        while True:
+            try:
+                return self._next_marker(tip, frame)
+            except HistoryLostError as error:
+                if error.floor is not None and error.floor <= frame:
+                    raise
+                frame = error.floor or frame
+
+    def _next_marker(self, tip: Tip, frame: int) -> tuple[int, int]:
+        """Return the frame and `last_begun` of the first marker after `frame`."""
+        markers = self.markers(tip, frame)
+        if not markers.read():
+            return tip.frame, tip.begun
+        found, marker = next(markers)
+        return found, last_begun(marker)
+
+
+class _Feed:
+    """The changes of a collection in one open replica, and the markers of their batches."""
+
+    def __init__(
+        self, history: History, tip: Tip, collection: DirectCollection, filter: Any, sequence: int
+    ) -> None:
+        self.db, self._collection = tip.db, collection
+        self._filter = None if filter is None else collection._filter(filter)
+        frame = history.seek(tip, sequence)
+        self._changes = ChangeReader(collection, frame, stamped=True)
+        self._marker_reader = history.markers(tip, frame)
+        self._markers: dict[int, Marker] = {}  # by frame
+        self.pending: list[tuple[Any, ...]] = []  # changes that are read but not yet numbered
+        self.last: Position = 0, 0  # of the change before those
+
+    def fill(self) -> None:
+        """Read more changes if none is pending. None is pending afterwards at the log's end."""
+        if not self.pending and self._changes.read():
+            self.pending.extend(self._changes)
+        frames, read = {change[4] for change in self.pending}, self._changes.sequence
+        needed = max(frames | {read})
+        while max(self._markers, default=0) < needed and self._marker_reader.read():
+            self._markers.update(self._marker_reader)
+            self._markers = {
+                frame: marker
+                for frame, marker in self._markers.items()
+                if frame >= read or frame in frames
+            }
+
+    def sequence_of(self, frame: int, stamp: int) -> int:
+        """Return a change's sequence number. The replica's clock advances by 1 ns per call."""
+        marker = self._markers.get(frame)
+        if marker is None:
+            raise HistoryLostError(
+                f"collection {self._collection.name!r} was changed outside the Raft log on this "
+                f"node. {WATCH_AGAIN}"
+            )
+        return sequence_of(marker["index"] + 1, marker["calls"] + stamp - marker["clock"])
+
+    def selects(self, document: Document | None) -> bool:
+        if document is None or self._filter is None:
+            return True
+        return self._collection._matches(document, self._filter)
+
+    def stop(self) -> None:
+        self._changes.stop()
+        self._marker_reader.stop()
+
+
+class ReplicaReader:
+    """The interface of the core's ChangeReader, for a collection of a replica.
+
+    It delivers the changes of an entry once all of it is applied. An interrupt loses no event
+    (embedded/watch.py): each step is stored with no call in between.
+    """
+
+    def __init__(
+        self,
+        history: History,
+        collection: DirectCollection,
+        since: int | None,
+        position: int | None,
+        filter: Any,
+        make: MakeEvent,
+    ) -> None:
+        self._history, self._filter, self._make = history, filter, make
+        self._named = collection.name, collection._number
+        self._ready: Iterator[ChangeEvent] = iter([])
+        self._stopped = False
+        tip = history.tip
+        self._done = _start(tip, since, position)  # the changes up to here are read
+        self._feed = self._open(tip)
+
+    def _open(self, tip: Tip) -> _Feed:
+        collection = direct(handle_of(tip.db, *self._named))
+        return _Feed(self._history, tip, collection, self._filter, self.sequence + 1)
+
+    @property
+    def sequence(self) -> int:
+        """The sequence number up to which the feed has been read."""
+        sequence, position = self._done
+        return sequence if position == WHOLE else sequence - 1
+
+    def __iter__(self) -> Iterator[ChangeEvent]:
+        return self._ready
+
+    def read(self) -> bool:
+        """Make changes available for iteration without waiting. Return False if there are none."""
+        while not length_hint(self._ready):
+            if self._stopped or not self._history.reading(self._read_more):
+                return length_hint(self._ready) > 0
+        return True
+
+    def _read_more(self, _: VelocityDB) -> bool:
+        """Turn the next changes into events. Return whether more may be available."""
+        tip = self._history.tip
+        if tip.db is not self._feed.db:
+            self._feed = self._open(tip)
+        feed = self._feed
+        feed.fill()
+        self._history.check_serving()
+        pending, last, used = feed.pending, feed.last, 0
+        events: list[ChangeEvent] = []
+        more = bool(pending)
+        for kind, id, document, version, frame, stamp in pending:
+            sequence = feed.sequence_of(frame, stamp)
+            if sequence > tip.applied:
+                more = False
+                break
+            position = sequence, last[1] + 1 if sequence == last[0] else 0
+            try:
+                if position > self._done and feed.selects(document):
+                    event = self._make(kind, id, document, version, *position)
+                    events += [] if event is None else [event]
+            except QueryError:
+                if not events:
+                    raise
+                break  # the earlier events are delivered first
+            last, used = position, used + 1
+        done = max(self._done, last if more else (tip.applied, WHOLE))
+        ready, rest = iter(events), pending[used:]
+        if feed.pending is pending and not self._stopped:  # else a signal handler has read further
+            self._ready, self._done, feed.pending, feed.last = ready, done, rest, last
+        return more
+
+    def wait(self, sequence: int, seconds: float) -> bool:
+        """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
+        history = self._history
+        history.check_serving()
+        with history.changed:
+            return history.changed.wait_for(
+                lambda: history.tip.applied > sequence or self._stopped or history.closed, seconds
+            )
+
+    def stop(self) -> None:
+        """End the current and all future waits, and discard the pending changes."""
+        self._stopped, self._ready = True, iter([])
+        self._feed.stop()
+        with self._history.changed:
+            self._history.changed.notify_all()
+
+
+def _start(tip: Tip, since: int | None, position: int | None) -> Position:
+    """Return the position after which a stream begins. Requires a read barrier before it."""
+    if since is None:
+        return tip.applied, WHOLE
+    if since == 0:
+        return sequence_of(FIRST_INDEX, 0), WHOLE
+    if not REPLICATED_BASE <= since <= tip.applied:
+        raise HistoryLostError(
+            f"since={since} is not a sequence number of this cluster's log: it came from another "
+            f"database, from a local or eventual collection, or from a 0.1.0 node. {WATCH_AGAIN}"
+        )
+    return since, WHOLE if position is None else position

@@ -1,0 +1,99 @@
+"""The engine of a replica: its settings, its backend, and its directory."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from typing import Any
+
+from velocity._core.engine import CollectionBase, Engine, make_directory, skip_collection_numbers
+from velocity._core.errors import NotFoundError
+from velocity.py.api.backend import Backend
+from velocity.py.api.collection import Collection
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.backup.create import open_backup
+from velocity.py.backup.restore import CACHE
+from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.history import History, ReplicaReader
+from velocity.py.config.settings import Config
+from velocity.py.embedded.watch import MakeEvent
+from velocity.py.records.enums import Consistency
+from velocity.py.runtime.files import retry_interrupted, sync_directory
+from velocity.py.values.clock import fixed_time
+
+
+class ReplicaConfig(Config):
+    """Settings of the replica engine. It need not sync writes, because the Raft log is durable."""
+
+    def engine_settings(self) -> dict[str, Any]:
+        own = {"deterministic": True, "replica": True, "soft_limit": True, "sync_writes": False}
+        return {**super().engine_settings(), **own}
+
+
+class ReplicaBackend(EmbeddedBackend):
+    """The backend of one open replica."""
+
+    def __init__(self, config: ReplicaConfig, history: History, whole: Backend | None) -> None:
+        super().__init__(config, ReplicaCollection)
+        self._history, self.whole = history, whole
+
+    def sibling(self, name: str) -> Collection:
+        try:
+            found = self.collection(name)
+        except NotFoundError:
+            return super().sibling(name)
+        # An eventual collection has only a placeholder here.
+        elsewhere = name == REPLICA_META or found.consistency is Consistency.EVENTUAL
+        return super().sibling(name) if elsewhere else found
+
+    def change_reader(
+        self,
+        collection: DirectCollection,
+        since: int | None,
+        position: int | None,
+        filter: Any,
+        make: MakeEvent,
+    ) -> ReplicaReader:
+        return ReplicaReader(self._history, collection, since, position, filter, make)
+
+
+def stage(backup: str, directory: str, marker_id: str) -> None:
+    """Build the replacement of a replica's directory from another replica's backup.
+
+    Unlike `restore`, this keeps the numbers of the collections, by which entries name them, and the
+    documents that have expired by this machine's clock, which later entries may still change.
+    """
+    staging = f"{directory}.new"
+    shutil.rmtree(staging, ignore_errors=True)
+    make_directory(staging)
+    engine = Engine(staging, bounded=True, cache_size=CACHE, deterministic=True)
+    try:
+        with open_backup(backup) as reader, fixed_time(1):
+            collections: dict[int, CollectionBase] = {}
+            for number, name, level, metadata in sorted(reader.collections()):
+                skip_collection_numbers(engine, number)
+                engine.create_collection(name, level, metadata)
+                collections[number] = CollectionBase(engine, name)
+            reader.load(engine, collections)
+            meta = CollectionBase(engine, REPLICA_META)
+            meta.update(marker_id, {"first": None})  # the history of changes begins after this
+    finally:
+        engine.close()
+
+
+def swap(directory: str) -> None:
+    """Replace a closed replica with the staged one. After a crash, one of the two is intact."""
+    retry_interrupted(os.rename, directory, f"{directory}.old")
+    retry_interrupted(os.rename, f"{directory}.new", directory)
+    sync_directory(os.path.dirname(directory))
+
+
+def remove_replaced(directory: str) -> None:
+    """Clean up after `swap`, or revert it if it was interrupted between its two renames."""
+    old = f"{directory}.old"
+    if os.path.exists(old) and os.path.exists(directory):
+        retry_interrupted(shutil.rmtree, old)
+    elif os.path.exists(old):
+        retry_interrupted(os.rename, old, directory)
