@@ -15,6 +15,7 @@ from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.monitoring.alerts import clocks_alert, members_alert, memory_alert
@@ -77,6 +78,8 @@ class NodeAdmin(EmbeddedAdmin):
         node = self._node
         counters = self._reading(lambda: merged_stats(self._engine, node.state.engines))
         own = {"lag": node.lag(), "term": node.term, "diverged": int(node.divergence is not None)}
+        for name in ("sequence", "durable_sequence"):  # as in change streams of local collections
+            own[name] = per_node_base(self._engine) + counters[name]
         return self._stats({**counters, **own})
 
     def _checks(self) -> dict[str, str]:

@@ -40,7 +40,7 @@ from velocity._core.errors import (
 from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.methods import MERGE
+from velocity.py.api.methods import MERGE, METHODS
 from velocity.py.backends.direct import direct
 from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.cluster.raft.consensus import DATA
@@ -61,7 +61,7 @@ from velocity.py.cluster.state.replica_backend import (
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.server.deadline import bounded
-from velocity.py.server.dispatch import WireCall, parse
+from velocity.py.server.dispatch import parse
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
@@ -70,7 +70,8 @@ T = TypeVar("T")
 APPLIED = "at"  # the document in REPLICA_META that is the marker
 MEMBERS = "members"  # the document with the configuration as of that index
 BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
-SEVERAL_BATCHES = {"clear", "expire"}  # like catalog changes, these are repeated after a crash
+CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
+REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
 STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
@@ -319,22 +320,27 @@ class Replica:
                 f"the Raft log has a call of {call['method']!r}, which only a newer release "
                 "supports. Upgrade this node"
             ) from None
-        if parsed.method.changes_catalog:
-            # The manifest changes without a batch. No earlier call may be repeated after that.
-            self._meta.put(APPLIED, self._state(done, running=True, undo=self._metadata(parsed)))
-        if parsed.method.changes_catalog or parsed.method.name in SEVERAL_BATCHES:
-            self._marker.set(self._state(done, running=True))
-        else:
-            self._marker.set(self._state(done + 1, clock=self._clock + 1))
+        self._set_marker(call, done)
         try:
             return self._operations.run(parsed, batch.version)
         except Exception as error:
             return _failed(error)
 
-    def _metadata(self, call: WireCall) -> list[Any] | None:
+    def _set_marker(self, call: dict[str, Any], done: int) -> None:
+        """Set the marker for the batches of the call that follows `done` others."""
+        if call["method"] in CATALOG_CHANGES:
+            # The manifest changes without a batch. No earlier call may be repeated after that.
+            self._marker.set(None)
+            self._meta.put(APPLIED, self._state(done, running=True, undo=self._metadata(call)))
+        if call["method"] in REPEATED:
+            self._marker.set(self._state(done, running=True))
+        else:
+            self._marker.set(self._state(done + 1, clock=self._clock + 1))
+
+    def _metadata(self, call: dict[str, Any]) -> list[Any] | None:
         """Return the name and the metadata of a call's collection, for `_revert_metadata`."""
         try:
-            collection = direct(self.db.collection(call.collection[0]))
+            collection = direct(self.db.collection(call["collection"][0]))
         except (VelocityError, TypeError, LookupError):  # the call has none, or will fail
             return None
         return [collection.name, self.engine.metadata(collection)]
