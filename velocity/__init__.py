@@ -88,6 +88,7 @@ from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
+from velocity.py.records.replica_check import ReplicaCheck
 from velocity.py.records.results import (
     CASRequest,
     Compare,
@@ -142,6 +143,7 @@ __all__ = [
     "QueryError",
     "QueryResult",
     "ReadOnlyError",
+    "ReplicaCheck",
     "RepairReport",
     "Schema",
     "SchemaError",

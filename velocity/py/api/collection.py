@@ -893,9 +893,7 @@ class Collection(MutableMapping[str, Any]):
         part = None if fields is None else self._returned_part(fields)
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
-        while (document := self.find_one(filter, sort)) is not None:
-            if filtered_writes.delete_if_unchanged(self, document):
-                break
+        document = self._take(filter, sort)
         return document if part is None else part(document)
 
     @intercepted
@@ -938,7 +936,7 @@ class Collection(MutableMapping[str, Any]):
         update = filtered_writes.CompiledUpdate(self, fields, filter, array_filters)
         update.change()
         self._check_level(consistency, True)
-        return filtered_writes.update_where(self, filter, update, limit, upsert)
+        return self._update_where(filter, update, limit, upsert)
 
     @intercepted
     def delete_where(
@@ -1117,6 +1115,8 @@ class Collection(MutableMapping[str, Any]):
 
     _apply_operators = filtered_writes.apply_operators
     _claim = filtered_writes.claim
+    _take = filtered_writes.take
+    _update_where = filtered_writes.update_where
     _returned_part = staticmethod(returned_part)
 
     # --- hooks for subclasses ---

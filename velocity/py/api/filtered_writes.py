@@ -32,19 +32,19 @@ Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and it
 class CompiledUpdate:
     """An update that is parsed on first use: the core computes simple ones without that."""
 
-    __slots__ = ("_change", "_collection", "_given")
+    __slots__ = ("_change", "_collection", "given")
 
     def __init__(
         self, collection: Collection, update: Any, filter: Filter | None, array_filters: Any
     ) -> None:
         self._collection = collection
-        self._given = update, filter, array_filters
+        self.given = update, filter, array_filters
         self._change: Change | None = None
 
     def change(self) -> Change:
         """Raises QueryError if the update is invalid."""
         if self._change is None:
-            update, filter, array_filters = self._given
+            update, filter, array_filters = self.given
             default = self._collection._backend.default
             if isinstance(update, (list, tuple)):
                 self._change = read_update(plain(update, default), filter, array_filters)
@@ -55,7 +55,7 @@ class CompiledUpdate:
 
     def write_of(self, document: Document) -> tuple[str, Mapping[str, Any]]:
         """An "update" with the fields to merge, or a "rewrite" with all new fields."""
-        update, _, array_filters = self._given
+        update, _, array_filters = self.given
         merged = simple_update_fields(document, update) if array_filters is None else None
         if merged is not None:
             return "update", merged
@@ -111,6 +111,14 @@ def claim(
         if _insert_unless_found(collection, filter, insert, attempts < STRICT_MAX):
             return as_written(insert, 1) if return_new else None
         attempts += 1
+
+
+def take(collection: Collection, filter: Filter, sort: Any) -> Document | None:
+    """Collection.find_one_and_delete."""
+    while (document := collection.find_one(filter, sort)) is not None:
+        if delete_if_unchanged(collection, document):
+            break
+    return document
 
 
 def update_where(

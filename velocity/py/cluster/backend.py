@@ -25,15 +25,16 @@ from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.monitoring import NodeAdmin
 from velocity.py.cluster.node.batching import RequestBatcher
-from velocity.py.cluster.node.join import check_same_cluster, join
+from velocity.py.cluster.node.join import enter_cluster
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.transport import serve_peer
 from velocity.py.cluster.raft.members import REPLICA_META
-from velocity.py.cluster.replicated import ReplicatedBackend, collections_of
+from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_unique
 from velocity.py.cluster.state.history import per_node_base
+from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -135,10 +136,7 @@ class NodeBackend(EmbeddedBackend):
         node.on_failure = self.server.close  # its clients go to other nodes
         if node.failure:  # it failed before on_failure was set
             self.server.close()
-        if not node.joined:
-            join(node, cluster, timeout)
-        elif cluster.join is not None:
-            check_same_cluster(node, cluster, timeout)
+        enter_cluster(node, cluster, timeout)
 
     def close(self) -> None:
         if not self.closed:

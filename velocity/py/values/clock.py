@@ -44,6 +44,11 @@ def is_applying() -> bool:
     return _fixed.ns != 0
 
 
+def applied_time() -> int:
+    """Return the time of the call that this thread is applying, in ns since 1970."""
+    return _fixed.ns
+
+
 def random_fraction() -> float:
     """Return a random number in [0, 1). A seed gives the same sequence in every Python version."""
     if not _fixed.ns:

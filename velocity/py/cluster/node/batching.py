@@ -14,9 +14,11 @@ from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.client.fast_arguments import WRITES
+from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
+from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
@@ -55,13 +57,20 @@ class RequestBatcher:
                 return self._begin_read(name, number, args[0], connection, request)
             if method not in WRITES or self._find(name, number) is None:
                 return False
+            if method == "update" and not is_closed(method, args, call.get("kwargs", {})):
+                return False
+            if method not in REMOVALS:
+                admit(self._node, len(payload))
             if self._needs_extra_acks(name) or not connection.defer_reply():
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
-        deadline = steady_clock() + self._timeout
-        self._node.submit(self._node.writes, Call(payload, connection, request, deadline))
+        call = Call(payload, connection, request, self._deadline(connection))
+        self._node.submit(self._node.writes, call)
         return True
+
+    def _deadline(self, connection: ClientConnection) -> float:
+        return steady_clock() + min(self._timeout, connection.timeout)
 
     def flush(self) -> None:
         self._node.drive_if_pending()
@@ -95,13 +104,13 @@ class RequestBatcher:
         document = self._node.replica.quorum_read_key(name, id)
         if not connection.multiplexed or not connection.defer_reply():
             return False
-        call = ServedRead(document, connection, request, steady_clock() + self._timeout)
+        call = ServedRead(document, connection, request, self._deadline(connection))
         call.read = partial(self._read, name, number, id)
         self._node.submit(self._node.reads, call)
         return True
 
     def _read(self, name: str, number: int, id: Any) -> Reply:
         try:
-            return handle_of(self._node.replica.db, name, number).get(id)
+            return self._node.replica.reading(lambda db: handle_of(db, name, number).get(id))
         except Exception as error:
             return Failure(error)

@@ -13,6 +13,14 @@ PROBE_TIMEOUT = 0.5  # seconds
 STALL_TIMEOUT = 60.0
 
 
+def enter_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
+    """Join the cluster, or check the `join` address of a node that is already a member."""
+    if not node.joined:
+        join(node, cluster, timeout)
+    elif cluster.join is not None:
+        check_same_cluster(node, cluster, timeout)
+
+
 def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
     """Join the cluster and wait until the node has caught up. Raises UnavailableError."""
     address = str(cluster.join)

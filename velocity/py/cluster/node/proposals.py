@@ -9,11 +9,12 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import Call, take_calls
+from velocity._core.waiting import Call, steady_clock, take_calls
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.versions import CODECS
+from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
 
 RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
@@ -49,6 +50,8 @@ class ProposalQueue:
         self._session, self._number = secrets.randbits(63), 0
         self._replies = Replies(self.wake_if_due)
         self.line = self._replies.line
+        self._pause: tuple[str, float] | None = None  # its holder, and when it ends
+        self._exempt: bytes | None = None  # the call that may be proposed during the pause
 
     # --- any thread ---
 
@@ -59,11 +62,27 @@ class ProposalQueue:
     def is_due(self) -> bool:
         """Whether the waiting calls should be proposed now."""
         count, in_flight = len(self.waiting), len(self._in_flight)
+        if self._pause is not None and self.holder is not None:
+            return self._exempt_call() is not None
         return (
             count > 0
             and in_flight < IN_FLIGHT_MAX
             and not self.line.should_delay(count, in_flight > 0)
         )
+
+    @property
+    def holder(self) -> str | None:
+        """The call that has paused the proposals of all nodes (writes/contention.py), if any."""
+        pause = self._pause
+        return pause[0] if pause is not None and steady_clock() < pause[1] else None
+
+    def exempt(self, holder: str, payload: bytes) -> None:
+        """Let the call with this payload pass the pause, if that belongs to `holder`."""
+        if holder == self.holder:
+            self._exempt = payload
+
+    def _exempt_call(self) -> Call | None:
+        return next((call for call in self.waiting.copy() if call.payload is self._exempt), None)
 
     def wake_if_due(self) -> None:
         if self.is_due():
@@ -111,7 +130,11 @@ class ProposalQueue:
                 proposal.mark_sent(leader, now)
 
     def _make_batch(self, version: int) -> None:
-        calls = take_calls(self.waiting, BATCH_BYTES)
+        if self._exempt is not None and (call := self._exempt_call()) is not None:
+            self.waiting.remove(call)
+            calls = [call]
+        else:
+            calls = take_calls(self.waiting, BATCH_BYTES)
         self._number += 1
         floor = min(self._in_flight, default=self._number)
         payloads = [call.payload for call in calls]
@@ -119,5 +142,14 @@ class ProposalQueue:
         self._in_flight[self._number] = _Proposal(CODECS[version].pack_batch(batch), calls)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
+        if Pause in map(type, replies):
+            self._on_pause([reply for reply in replies if type(reply) is Pause])
         if batch.session == self._session and batch.number in self._in_flight:
             self._replies.deliver(self._in_flight.pop(batch.number).calls, replies)
+
+    def _on_pause(self, requests: list[Pause]) -> None:
+        for holder, seconds in requests:
+            if self.holder in (None, holder):
+                self._pause = (holder, steady_clock() + seconds) if seconds else None
+                self._exempt = None
+        self.wake_if_due()

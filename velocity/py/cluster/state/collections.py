@@ -26,13 +26,19 @@ class ReplicaCollection(DirectCollection):
     """A collection that only the log changes.
 
     The order of an index among equal keys, that of a scan, and the choice of a plan differ between
-    nodes. So while the log is applied, every query breaks ties by id.
+    nodes. So the queries of calls in entries of protocol version 1 break ties by id.
     """
 
     __slots__ = ()
 
     def _check_output(self, name: str) -> None:
         raise replicated_output()
+
+    def any_matches(
+        self, filter: Mapping[str, Any], order: Sort, limit: int | None
+    ) -> list[Document]:
+        """Run a query in the fastest way. Ties may be in another order on each node."""
+        return super()._query(filter, order, order, 0, limit)[0]
 
     def _query(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

@@ -1,13 +1,42 @@
-"""Executes the calls of the Raft log on a node's replica."""
+"""Executes the calls of the Raft log on a node's replica.
+
+They are the calls of the closed list (closed.py), and four operations that exist only in the log.
+Entries of protocol version 1 may have any call.
+"""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from itertools import chain
+from typing import Any, NamedTuple
 
+from velocity._core.codec import sized_split
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError, CorruptionError, QueryError, VelocityError
+from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.backends.direct import DirectCollection
-from velocity.py.server.dispatch import WireCall, execute
-from velocity.py.server.session import Session
+from velocity.py.cluster.state.claims import choose
+from velocity.py.cluster.state.closed import is_closed
+from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.language.arguments import Sort
+from velocity.py.server.dispatch import execute, parse
+from velocity.py.server.session import Session, handle_of
+from velocity.py.values.clock import applied_time
+from velocity.py.wire.values import decoded
+
+CLAIM, EFFECTS, PART, PAUSE = "_claim", "_effects", "_part", "_pause"
+PART_TTL = 3600  # seconds until the parts of an abandoned write expire
+
+Named = list[Any]  # the name and the number of a collection
+
+
+class Pause(NamedTuple):
+    """The reply to PAUSE: nodes hold back proposals for `seconds`, or resume if that is 0."""
+
+    holder: str
+    seconds: float
 
 
 class Operations:
@@ -15,7 +44,91 @@ class Operations:
 
     def __init__(self, db: VelocityDB, meta: DirectCollection) -> None:
         self._db, self._meta = db, meta
+        self._log_only: dict[str, Callable[..., Any]] = {
+            CLAIM: self._claim,
+            EFFECTS: self._effects,
+            PART: self._part,
+            PAUSE: Pause,
+        }
 
-    def run(self, call: WireCall, version: int) -> Any:
-        """Return the result of a call from an entry of this protocol version."""
-        return execute(self._db, call, Session())
+    def run(self, call: dict[str, Any], version: int) -> Any:
+        """Return the result of a decoded call from an entry of this protocol version."""
+        if version > 1 and call["method"] in self._log_only:
+            return self._log_only[call["method"]](*call["args"])
+        try:
+            parsed = parse(call)
+        except QueryError:  # a node with a newer release has accepted and applied the call
+            raise CorruptionError(
+                f"the Raft log has a call of {call['method']!r}, which only a newer release "
+                "supports. Upgrade this node"
+            ) from None
+        if version > 1 and not is_closed(parsed.method.name, parsed.args, parsed.kwargs):
+            # It was queued just before the cluster's protocol version changed.
+            raise ConflictError(f"{parsed.method.name} must be evaluated before it is proposed")
+        return execute(self._db, parsed, Session())
+
+    def _collection(self, named: Named) -> ReplicaCollection:
+        collection = handle_of(self._db, *named)
+        assert isinstance(collection, ReplicaCollection)
+        return collection
+
+    def _claim(
+        self,
+        named: Named,
+        filter: Mapping[str, Any],
+        order: Sort,
+        candidates: list[str],
+        return_new: bool,
+        ttl: Any,
+        update: Mapping[str, Any] | None,
+    ) -> Document | None:
+        """Update the first match, or delete it if `update` is None."""
+        collection = self._collection(named)
+        document = choose(collection, filter, order, candidates)
+        if document is None:
+            return None
+        if update is None:
+            collection.delete(document.id)
+            return document
+        written = CompiledUpdate(collection, update, filter, None).apply(document, ttl)
+        return written if return_new else document
+
+    def _part(self, id: str, data: bytes) -> None:
+        """Store a part of the writes of a later EFFECTS."""
+        self._meta.put(id, {"bytes": data}, ttl=PART_TTL)
+
+    def _effects(
+        self, since: int, searches: list[tuple[Named, Any]], parts: list[str], rest: bytes
+    ) -> list[int]:
+        """Apply the conditions and writes of an evaluated call as one batch.
+
+        They are encoded in the stored `parts`, followed by `rest`. No document that one of
+        `searches` matches may have been written after `since`.
+        """
+        cleanup: list[Op] = [("delete", self._meta, id, None, None, None) for id in parts]
+        try:
+            for named, filter in searches:
+                self._check_search(self._collection(named), filter, since)
+            stored = [each["bytes"] for each in self._meta.get_many(parts) if each is not None]
+            if len(stored) < len(parts):
+                raise ConflictError("the first parts of the write have expired")
+            ops = self._decoded(b"".join([*stored, rest]))
+            return self._db._backend.apply(chain(cleanup, ops))[len(cleanup) :]
+        except VelocityError:
+            self._db._backend.apply(cleanup)
+            raise
+
+    def _check_search(self, collection: ReplicaCollection, filter: Any, since: int) -> None:
+        now = applied_time()  # before `since` if the cluster's clock has stepped back
+        found = collection.any_matches(filter, (), None)
+        if now < since or any(since < each._stamp <= now for each in found):
+            raise ConflictError(f"collection {collection.name!r} was modified concurrently")
+
+    def _decoded(self, data: bytes) -> Iterator[Op]:
+        """Decode one operation at a time, so that other threads can run in between."""
+        encoded = sized_split(data, 0)
+        if encoded is None:
+            raise QueryError("malformed request: the writes are truncated")
+        for each in encoded:
+            kind, named, id, ttl, expected, fields = decoded(each)["args"]
+            yield kind, self._collection(named), id, fields, ttl, expected

@@ -32,7 +32,6 @@ from velocity._core.errors import (
     DatabaseClosedError,
     MemoryLimitError,
     NotFoundError,
-    QueryError,
     StorageError,
     UnavailableError,
     VelocityError,
@@ -61,7 +60,6 @@ from velocity.py.cluster.state.replica_backend import (
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.server.deadline import bounded
-from velocity.py.server.dispatch import parse
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 
@@ -313,16 +311,9 @@ class Replica:
         call = _decode_call(batch.calls[done])
         if call["method"] == MERGE:
             return None
-        try:
-            parsed = parse(call)
-        except QueryError:  # a node with a newer release has accepted and applied the call
-            raise CorruptionError(
-                f"the Raft log has a call of {call['method']!r}, which only a newer release "
-                "supports. Upgrade this node"
-            ) from None
         self._set_marker(call, done)
         try:
-            return self._operations.run(parsed, batch.version)
+            return self._operations.run(call, batch.version)
         except Exception as error:
             return _failed(error)
 
@@ -369,6 +360,11 @@ class Replica:
                 self._swapping.release()
                 if swaps == self._swaps:
                     raise
+
+    @property
+    def max_memory(self) -> int | None:
+        """The limit that `check_memory` enforces, if there is one."""
+        return self._config.max_memory
 
     def check_memory(self, size: int) -> None:
         """Raise MemoryLimitError if `size` more bytes would exceed max_memory."""

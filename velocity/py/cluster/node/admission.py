@@ -1,0 +1,29 @@
+"""Enforces max_memory before a write is proposed: every node must apply what is committed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.state.closed import operations_of
+
+REMOVALS = {
+    "clear", "delete", "delete_many", "delete_where", "drop_collection", "drop_index", "expire",
+    "find_one_and_delete", "pop", "popitem",
+}  # fmt: skip
+
+
+def adds_data(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+    """Whether a call may need more memory. `method` is its name in the method table."""
+    if method == "commit":
+        return any(op[3] is not None for op in args[0])
+    if method in ("batch", "transact"):
+        return any(each.fields is not None for each in operations_of(args, kwargs))
+    return method not in REMOVALS
+
+
+def admit(node: Node, size: int) -> None:
+    """Raise MemoryLimitError unless `size` bytes fit besides this node's pending writes."""
+    if node.replica.max_memory is not None:
+        node.replica.check_memory(size + sum(len(call.payload) for call in node.writes.calls()))

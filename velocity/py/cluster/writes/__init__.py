@@ -1,0 +1,1 @@
+"""Turns the writes to quorum and strong collections into calls for the Raft log."""

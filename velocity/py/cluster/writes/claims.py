@@ -1,0 +1,96 @@
+"""Proposes claims that every node can evaluate (state/claims.py), with candidates for ties."""
+
+from __future__ import annotations
+
+import random
+import threading
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError
+from velocity._core.waiting import steady_clock
+from velocity.py.api.collection import Collection
+from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.state.operations import CLAIM
+from velocity.py.cluster.writes.contention import contended
+from velocity.py.cluster.writes.proposer import Proposer, named
+from velocity.py.language.arguments import sort_of
+from velocity.py.server.session import handle_of
+from velocity.py.wire.values import call_encoder
+
+SPARES = 5  # random candidates, in case other nodes claim the first one
+WINDOW_MIN, WINDOW_MAX = 4.0, 1024.0  # matches from which they are drawn, per claim in flight
+WINDOW_DECAY = 0.99  # per claim; a claim whose candidates were all taken doubles the window
+MATCHES_MAX = 4096  # limit on the whole window
+
+
+class Claims:
+    """The claims of one node. Thread-safe."""
+
+    def __init__(self, proposer: Proposer) -> None:
+        self._proposer = proposer
+        self._encode = call_encoder({"method": CLAIM}, proposer.config.default, CALL_MAX)
+        self._lock = threading.Lock()
+        self._reserved: dict[int, list[str]] = {}  # first candidates in flight, by collection
+        self._window = WINDOW_MIN
+
+    def claim(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any,
+        update: Any,
+        return_new: bool = False,
+        ttl: Any = None,
+    ) -> Document | None:
+        """Update the first match, or delete it if `update` is None. Both must be closed."""
+        proposer, order = self._proposer, sort_of(sort)
+        deadline = steady_clock() + proposer.timeout
+        while True:
+            matches = self._matches(collection, filter, sort)
+            if not matches:  # only this result must be current, because it is not in the log
+                proposer.node.read_barrier(proposer.timeout)
+                if not (matches := self._matches(collection, filter, sort)):
+                    return None
+            candidates = self._reserve(collection._number, matches)
+            try:
+                message = self._encode(
+                    (named(collection), filter, order, candidates, return_new, ttl, update), {}
+                )
+                if update is not None:
+                    admit(proposer.node, len(message))
+                claimed: Document | None = proposer.propose(message, [collection.name])
+                self._window = max(WINDOW_MIN, self._window * WINDOW_DECAY)
+                return claimed
+            except ConflictError:
+                self._window = min(WINDOW_MAX, self._window * 2)
+            finally:
+                self._release(collection._number, candidates[0])
+            if steady_clock() > deadline:
+                raise contended("find_one_and_delete" if update is None else "find_one_and_update")
+
+    def _matches(
+        self, collection: Collection, filter: Mapping[str, Any], sort: Any
+    ) -> list[Document]:
+        in_flight = len(self._reserved.get(collection._number, ()))
+        limit = min(int(self._window * (in_flight + 1)), MATCHES_MAX)
+        return self._proposer.node.replica.reading(
+            lambda db: handle_of(db, *named(collection)).find(filter, sort, limit).documents
+        )
+
+    def _reserve(self, number: int, matches: list[Document]) -> list[str]:
+        """Return the first match that no claim of this node is trying, then the spares."""
+        with self._lock:
+            reserved = self._reserved.setdefault(number, [])
+            taken = set(reserved)
+            first = next((each for each in matches if each.id not in taken), matches[0])
+            reserved.append(first.id)
+        return [first.id, *{each.id for each in random.choices(matches, k=SPARES)}]
+
+    def _release(self, number: int, id: str) -> None:
+        with self._lock:
+            self._reserved[number].remove(id)
+            if not self._reserved[number]:
+                del self._reserved[number]

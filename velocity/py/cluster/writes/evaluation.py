@@ -1,0 +1,221 @@
+"""Evaluates a write once, on this node, and proposes its effects.
+
+The call runs the standard implementation on a backend that reads the local replica and proposes
+each batch to the Raft log. If a condition of the batch fails, that implementation tries again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
+from velocity.py.api import filtered_writes
+from velocity.py.api.backend import Admin, Capabilities, Op
+from velocity.py.api.collection import Collection, Filter, Level, Objects
+from velocity.py.api.handles import CollectionHandle
+from velocity.py.api.methods import METHODS, Call, Method
+from velocity.py.client.rpc import RpcBackend
+from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.closed import closed_part, is_closed_filter, is_closed_update
+from velocity.py.cluster.state.operations import Named
+from velocity.py.cluster.state.replica import APPLIED
+from velocity.py.cluster.writes.claims import Claims
+from velocity.py.cluster.writes.contention import Attempts
+from velocity.py.cluster.writes.proposer import Proposer, named
+from velocity.py.config.settings import Config
+from velocity.py.language.id_field import ID
+from velocity.py.server.dispatch import WireCall, execute
+from velocity.py.server.session import Session, handle_of
+
+SEARCH_CONDITIONS = ("unchanged", "unwritten")  # kinds of Op that compare a node's own counter
+
+
+class NeedsUpgradeError(Exception):
+    """Protocol version 1 cannot carry the effects of this call."""
+
+
+class Evaluation(RpcBackend):
+    """The backend of one call.
+
+    Attributes:
+        guards_searches: Whether a batch requires that the searches before it have no new matches.
+    """
+
+    capabilities = Capabilities()
+    admin = Admin()
+
+    def __init__(self, proposer: Proposer, claims: Claims, attempts: Attempts) -> None:
+        self.proposer, self.claims, self._attempts = proposer, claims, attempts
+        self.default = proposer.config.default
+        self.guards_searches = False
+        self._since: int | None = None  # the replica's time when the current attempt began
+        self._searches: list[tuple[Named, Any]] = []
+        self._applied = False
+
+    @property
+    def config(self) -> Config:
+        return self.proposer.config
+
+    @property
+    def closed(self) -> bool:
+        return False
+
+    def close(self) -> None:
+        self._attempts.close()
+
+    def intercept(self, call: Call) -> Any:
+        return call.run()
+
+    def collection(self, name: str) -> Collection:
+        self._begin_attempt()
+        return self.handle(name, self.proposer.node.replica.reading(lambda db: db[name]._number))
+
+    def handle(self, name: str, number: int) -> Collection:
+        """Return the handle of a collection, which may be newer than this node's replica."""
+        node = self.proposer.node
+        try:
+            level = node.replica.reading(lambda db: handle_of(db, name, number).level)
+        except NotFoundError:
+            node.read_barrier(self.proposer.timeout)
+            level = node.replica.reading(lambda db: handle_of(db, name, number).level)
+        return EvaluatedCollection(self, name, number, level)
+
+    def _begin_attempt(self) -> None:
+        if self._since is None:
+            self._attempts.begin()
+            self.proposer.node.read_barrier(self.proposer.timeout)
+            replica = self.proposer.node.replica
+            self._since = replica.reading(lambda db: db[REPLICA_META][APPLIED]["clock"])
+            self._searches = []
+
+    def send(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> Any:
+        """Read from the local replica."""
+        self._begin_attempt()
+        call = WireCall(method, None if collection is None else named(collection), [*args], {})
+        try:
+            return self.proposer.node.replica.reading(lambda db: execute(db, call, Session()))
+        except UnavailableError:
+            if self._applied:  # the call is only reading its result
+                raise self.proposer.node.unavailable("unknown") from None
+            raise
+
+    def change_count(self, collection: Collection) -> int:
+        """The counter differs between nodes, so the searches that it protects are guarded."""
+        self.guards_searches = True
+        return 0
+
+    def find(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any = None,
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> list[Document]:
+        found = super().find(collection, filter, sort, skip, limit)
+        if self.guards_searches and len(found) != limit:  # otherwise a new match changes nothing
+            self._searches.append((named(collection), closed_part(filter)))
+        return found
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        given = list(ops)
+        kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
+        try:
+            versions = iter(self._propose(kept) if kept else ())
+        except ConflictError:
+            self._since = None
+            raise
+        self._applied = self._applied or bool(kept)
+        return [0 if op[0] in SEARCH_CONDITIONS else next(versions) for op in given]
+
+    def _propose(self, ops: list[Op]) -> list[int]:
+        proposer, written = self.proposer, {op[1].name for op in ops}
+        encoded = proposer.encode_ops(ops)
+        if any(op[3] is not None for op in ops):
+            admit(proposer.node, len(encoded))
+        if proposer.is_upgraded:
+            since, holder = self._since or 0, self._attempts.holder
+            return proposer.propose_effects(encoded, since, self._searches, written, holder)
+        if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded
+            raise NeedsUpgradeError
+        listed = [[kind, named(collection), *rest] for kind, collection, *rest in ops]
+        try:
+            message = proposer.encoder(METHODS["commit"], None)((listed,), {})
+        except SchemaError:  # too large for one entry
+            raise NeedsUpgradeError from None
+        versions: list[int] = proposer.propose(message, written)
+        return versions
+
+
+class EvaluatedCollection(CollectionHandle):
+    """A collection of an Evaluation. Claims that every node can evaluate never conflict."""
+
+    _backend: Evaluation
+    _intercepts = False
+    _stale = False
+
+    def _upsert_lock(self) -> AbstractContextManager[object]:
+        return nullcontext()  # the guarded search orders the upserts of all nodes
+
+    def _is_closed(self, filter: Any, update: Any = None, array_filters: Any = None) -> bool:
+        return (
+            self._backend.proposer.is_upgraded
+            and is_closed_filter(filter)
+            and is_closed_update(update, array_filters)
+        )
+
+    def _claim(
+        self,
+        filter: Filter,
+        changes: Any,
+        sort: Any,
+        upsert: bool,
+        return_new: bool,
+        ttl: Any = None,
+        array_filters: Objects | None = None,
+    ) -> Document | None:
+        filter = self._plain_filter(filter)
+        if changes is not None and self._is_closed(filter, changes, array_filters):
+            document = self._backend.claims.claim(self, filter, sort, changes, return_new, ttl)
+            if document is not None:
+                return document
+            if not upsert:
+                filtered_writes.CompiledUpdate(self, changes, filter, None).change()  # validates it
+                return None
+        return super()._claim(filter, changes, sort, upsert, return_new, ttl, array_filters)
+
+    def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        if self._is_closed(filter):
+            return self._backend.claims.claim(self, filter, sort, None)
+        return super()._take(filter, sort)
+
+    def _update_where(
+        self,
+        filter: Mapping[str, Any],
+        update: filtered_writes.CompiledUpdate,
+        limit: int | None,
+        upsert: bool,
+    ) -> int:
+        changes, _, array_filters = update.given
+        at_most_one = type(limit) is int and limit == 1
+        at_most_one = at_most_one or (limit is None and isinstance(filter.get(ID), str))
+        if at_most_one and self._is_closed(filter, changes, array_filters):
+            return int(self._claim(filter, changes, None, upsert, True) is not None)
+        self._backend.guards_searches = True
+        return super()._update_where(filter, update, limit, upsert)
+
+    def delete_where(
+        self, filter: Filter, *, limit: int | None = None, consistency: Level = None
+    ) -> int:
+        self._backend.guards_searches = True
+        return super().delete_where(filter, limit=limit, consistency=consistency)

@@ -1,0 +1,130 @@
+"""Encodes calls, proposes them to the Raft log, and waits for their results."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from velocity._core.codec import sized_join
+from velocity._core.errors import UnavailableError
+from velocity._core.waiting import Call, Wait, steady_clock
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Method
+from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, Named
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import Consistency
+from velocity.py.server.deadline import bounded
+from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.values import EncodeCall, call_encoder, encoded
+
+PART_SIZE = 2 << 20  # bytes of writes per entry; small enough not to delay other calls for long
+
+
+def named(collection: Collection) -> Named:
+    """Return the name and the number that identify a collection in a call."""
+    return [collection.name, collection._number]
+
+
+class Proposer:
+    """Proposes the calls of one node. Thread-safe."""
+
+    def __init__(self, node: Node, config: Config) -> None:
+        self.node, self.config = node, config
+        self._encode_op = call_encoder({}, config.default, MESSAGE_MAX)
+
+    @property
+    def timeout(self) -> float:
+        """The seconds that this thread's call may wait for other nodes."""
+        return bounded(self.config.timeout)
+
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether all nodes support the operations of protocol version 2."""
+        return self.node.replica.members.version > 1
+
+    def encoder(self, method: Method, collection: Collection | None) -> EncodeCall:
+        """Return an encoder for the calls of a method."""
+        head: dict[str, Any] = {"method": method.wire}
+        if collection is not None:
+            head["collection"] = named(collection)
+        return call_encoder(head, self.config.default, CALL_MAX)
+
+    def needs_extra_acks(self, name: str) -> bool:
+        """Whether a collection's writes wait for more nodes than a majority."""
+        size = self.config.quorum_size
+        if size is None or size <= len(self.node.members.voters) // 2 + 1:
+            return False
+        return self.node.replica.reading(
+            lambda db: name in db and db[name].consistency is Consistency.QUORUM
+        )
+
+    def propose(self, message: bytes, written: Iterable[str], holder: str | None = None) -> Any:
+        """Append an encoded call to the Raft log, and return its result.
+
+        `written` names the collections that the call changes. The call passes a pause of `holder`.
+        """
+        timeout, size = self.timeout, self.config.quorum_size
+        end = steady_clock() + timeout
+        if holder is not None:
+            self.node.writes.exempt(holder, message)
+        reply = self.node.write(message, timeout)
+        if size and any(map(self.needs_extra_acks, written)):
+            self.node.await_acks(size, max(0.0, end - steady_clock()))
+        return reply
+
+    def encode_ops(self, ops: Sequence[Op]) -> bytes:
+        """Encode conditions and writes for `propose_effects`."""
+        return sized_join(
+            b"",
+            [
+                self._encode_op((kind, named(collection), id, ttl, expected, fields), {})
+                for kind, collection, id, fields, ttl, expected in ops
+            ],
+        )
+
+    def propose_effects(
+        self,
+        ops: bytes,
+        since: int,
+        searches: list[tuple[Named, Any]],
+        written: Iterable[str],
+        holder: str | None,
+    ) -> list[int]:
+        """Apply encoded operations atomically, in as many entries as their size requires."""
+        parts: list[str] = []
+        while len(ops) > (len(parts) + 1) * PART_SIZE:
+            start, id = len(parts) * PART_SIZE, f"part/{secrets.token_hex(12)}"
+            try:
+                self.propose(_call(PART, id, ops[start : start + PART_SIZE]), (), holder)
+            except UnavailableError:
+                raise self.node.unavailable("not-applied") from None
+            parts.append(id)
+        message = _call(EFFECTS, since, searches, parts, ops[len(parts) * PART_SIZE :])
+        versions: list[int] = self.propose(message, written, holder)
+        return versions
+
+    def pause(self, holder: str, seconds: float) -> bool:
+        """Ask all nodes to propose only the calls of `holder`, or extend that pause.
+
+        Returns False if another call has paused them first.
+        """
+        try:
+            self.propose(_call(PAUSE, holder, seconds), (), holder)
+        except UnavailableError:
+            raise self.node.unavailable("not-applied") from None
+        return self.node.writes.holder == holder
+
+    def resume(self, holder: str) -> None:
+        """End the pause of `holder`, without waiting."""
+        message, writes = _call(PAUSE, holder, 0), self.node.writes
+        writes.exempt(holder, message)
+        deadline = steady_clock() + self.config.timeout
+        self.node.submit(writes, Call(message, None, Wait(gone=True), deadline))
+        writes.wake_if_due()
+
+
+def _call(method: str, *args: Any) -> bytes:
+    return encoded({"method": method, "args": list(args)}, None, CALL_MAX)

@@ -1,0 +1,102 @@
+"""Decides how a write reaches the Raft log: as the call itself, or as its effects."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from velocity._core.errors import ConflictError, ConsistencyError
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import Method
+from velocity.py.cluster.node.admission import adds_data, admit
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.state.closed import is_closed
+from velocity.py.cluster.writes.claims import Claims
+from velocity.py.cluster.writes.contention import Attempts
+from velocity.py.cluster.writes.evaluation import SEARCH_CONDITIONS, Evaluation, NeedsUpgradeError
+from velocity.py.cluster.writes.proposer import Proposer
+from velocity.py.config.settings import Config
+from velocity.py.records.operation import BatchOperation
+from velocity.py.records.results import Compare
+
+TURNS = 64  # locks that the collections share, by their numbers
+
+
+class Writer:
+    """Executes the writes of one node to quorum and strong collections. Thread-safe."""
+
+    def __init__(self, node: Node, config: Config) -> None:
+        self.proposer = Proposer(node, config)
+        self._claims = Claims(self.proposer)
+        self._turns = [threading.Lock() for _ in range(TURNS)]
+
+    def write(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> Any:
+        """Return the result of a call. `collection` is None for a call of the database."""
+        if method.name == "commit" and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
+            raise ConsistencyError(
+                "a transaction on replicated collections can read documents only by id. Use "
+                "scan, find and count outside the transaction, or on local collections"
+            )
+        if is_closed(method.name, args, kwargs):
+            return self._propose_call(method, collection, args, kwargs)
+        try:
+            return self._evaluate(method, collection, args, kwargs)
+        except NeedsUpgradeError:
+            pass
+        try:
+            return self._propose_call(method, collection, args, kwargs)
+        except ConflictError:  # the upgrade has finished in the meantime
+            return self._evaluate(method, collection, args, kwargs)
+
+    def _propose_call(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> Any:
+        message = self.proposer.encoder(method, collection)((*args,), dict(kwargs))
+        if adds_data(method.name, args, kwargs):
+            admit(self.proposer.node, len(message))
+        if collection is not None:
+            written = [collection.name]
+        elif method.name == "commit":
+            written = [op[1][0] for op in args[0]]
+        else:
+            written = collections_of(*args, *kwargs.values())
+        return self.proposer.propose(message, written)
+
+    def _evaluate(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> Any:
+        turn = self._turns[0 if collection is None else collection._number % TURNS]
+        attempts = Attempts(self.proposer, method.name, turn)
+        with closing(Evaluation(self.proposer, self._claims, attempts)) as backend:
+            if collection is None:
+                return method.invoke(VelocityDB(backend=backend), *args, **kwargs)
+            handle = backend.handle(collection.name, collection._number)
+            return method.invoke(handle, *args, **kwargs)
+
+
+def collections_of(*given: Iterable[Any]) -> list[Any]:
+    """The collections that operations and comparisons name. Anything else is rejected later."""
+    names = []
+    for part in (part for each in given if isinstance(each, Iterable) for part in each):
+        if isinstance(part, (Compare, BatchOperation)):
+            names.append(part.collection)
+        elif isinstance(part, Mapping) and "collection" in part:
+            names.append(part["collection"])
+    return names
