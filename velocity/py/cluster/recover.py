@@ -77,6 +77,7 @@ def _commit_all(log: RaftLog, state: DocumentStateMachine, members: Members) -> 
     ahead_index, ahead_term = max(state.replica.applied, state.merger.applied)
     term = max(log.term, ahead_term) + 1
     log.setCurrentTerm(term, None)
+    log.save_divergence("", "")  # its data defines the new cluster
     log.add(pack_members(members), log.last_index + 1, term)
     log.sync()
     replay(log, state)
