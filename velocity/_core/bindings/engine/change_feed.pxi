@@ -228,8 +228,11 @@ cdef str WATCH_AGAIN = "Read the collection again, then start a new change strea
 
 cdef str history_text(uint64_t since, uint64_t base, uint64_t floor, uint64_t newest):
     if base and since and not base <= since <= base + newest:
-        return (f"since={since} is not a sequence number of this node. Those of local and eventual "
-                f"collections are valid only on the node that issued them. {WATCH_AGAIN}")
+        where = "before the start" if since < base else "beyond the end"
+        at = base if since < base else base + newest
+        return (f"since={since} is {where} of the log (sequence {at}). The sequence numbers of "
+                "local and eventual collections are valid only on the node that issued them. "
+                f"{WATCH_AGAIN}")
     if since > base + newest:
         return (f"since={since} is beyond the end of the log (sequence {newest}): it came from "
                 f"another database, or from a write lost in a crash. {WATCH_AGAIN}")

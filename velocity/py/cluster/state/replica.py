@@ -452,7 +452,7 @@ def _revert_metadata(db: VelocityDB, undo: list[Any] | None) -> bool:
     if undo is None:
         return False
     engine, collection = engine_of(db), direct(db[undo[0]])
-    changed = engine.metadata(collection) != undo[1]
+    changed: bool = engine.metadata(collection) != undo[1]
     if changed:
         engine.set_metadata(collection, undo[1])
     return changed

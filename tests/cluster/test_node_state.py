@@ -1,0 +1,99 @@
+"""Change streams, pipelines and max_memory across the nodes and consistency levels of a cluster."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+import velocity  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
+from support.waiting import DEADLINE, eventually  # noqa: E402
+
+LEVELS = "local", "eventual", "strong"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("nodes"), 2, timeout=DEADLINE) as cluster:
+        for db, level in itertools.product(cluster.nodes.values(), LEVELS):
+            db.create_collection(level, consistency=level, if_not_exists=True).put("a", {"n": 1})
+        yield cluster
+
+
+def check_lookups(db):
+    for source, other in itertools.product(LEVELS, repeat=2):
+        same = {"from": other, "as": "found"}
+        for stage in (
+            {"$lookup": {**same, "localField": "n", "foreignField": "n"}},
+            {"$lookup": {**same, "localField": "_id", "foreignField": "_id"}},
+            {"$lookup": {**same, "pipeline": [{"$match": {"n": 1}}]}},
+        ):
+            found = db[source].aggregate([{"$match": {"_id": "a"}}, stage])
+            assert found[0]["found"] == [{"_id": "a", "n": 1}], (source, stage)
+        union = [{"$unionWith": other}, {"$match": {"_id": "a"}}]
+        assert len(db[source].aggregate(union)) == 2, (source, other)
+
+
+def test_pipelines_read_collections_of_every_level(cluster):
+    for name, db in cluster.nodes.items():
+        check_lookups(db)
+        with velocity.connect(cluster.addresses[name], timeout=DEADLINE) as client:
+            check_lookups(client)
+    with velocity.open(cluster.directory / "n1", read_only=True) as offline:
+        check_lookups(offline)
+        with pytest.raises(velocity.ReadOnlyError):
+            offline["strong"].aggregate([{"$out": "eventual"}])
+
+
+@pytest.mark.parametrize("level", LEVELS)
+def test_a_stream_resumes_on_another_node_or_raises(cluster, level):
+    one, other = (db[level] for db in cluster.nodes.values())
+    with one.watch() as watch:
+        one.put_many([("b", {}), ("c", {})])
+        first, second = watch.next(DEADLINE), watch.next(DEADLINE)
+    with one.watch(since=first) as watch:
+        assert watch.next(DEADLINE) == second
+    with velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client:
+        for handle in other, client[level]:
+            if level == "strong":
+                with handle.watch(since=first) as watch:
+                    assert watch.next(DEADLINE) == second
+            else:
+                with pytest.raises(velocity.HistoryLostError, match="only on the node"):
+                    handle.watch(since=first)
+
+
+def test_a_node_merges_eventual_writes_beyond_its_max_memory(tmp_path):
+    with Cluster(tmp_path, 2, storage_mode="memory-first", timeout=DEADLINE) as cluster:
+        logs = cluster.nodes["n1"].create_collection("logs", consistency="eventual")
+        cluster.stop("n2")
+        cluster.settings["max_memory"] = "4MiB"
+        small = cluster.start("n2")
+        assert small.health().checks["memory"] == "ok"
+        logs.put_many((f"l{n}", {"data": b"x" * 100_000}) for n in range(60))
+        eventually(lambda: len(small["logs"]) == 60)
+        cluster.stop("n2")
+        small = cluster.start("n2")
+        assert small.health().checks["memory"].startswith("warning: the replicated collections")
+        with pytest.raises(velocity.MemoryLimitError):
+            small["logs"].put("mine", {})
+        small["logs"].clear()
+        small["logs"].put("mine", {})
+        eventually(lambda: len(logs) == 1)
+
+
+def test_health_and_metrics_report_divergence(cluster, monkeypatch):
+    pytest.importorskip("prometheus_client")
+    db = cluster.nodes["n1"]
+
+    def gauge():
+        families = {each.name: each for each in db.metrics().collect()}
+        return families["velocity_replica_diverged"].samples[0].value
+
+    assert (db.health().checks["replica"], gauge()) == ("ok", 0)
+    monkeypatch.setattr(db._backend.node, "divergence", "node 'n1' has diverged")
+    health = db.health()
+    assert (health.ok, health.checks["replica"], gauge()) == (False, "node 'n1' has diverged", 1)
