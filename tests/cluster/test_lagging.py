@@ -18,6 +18,7 @@ from velocity.py.cli.web.routes import respond  # noqa: E402
 from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
 from velocity.py.monitoring import alerts  # noqa: E402
+from velocity.py.server.permissions import UNRESTRICTED  # noqa: E402
 
 
 def test_dead_member_is_reported_with_its_lag(tmp_path, monkeypatch):
@@ -37,7 +38,8 @@ def test_dead_member_is_reported_with_its_lag(tmp_path, monkeypatch):
         eventually(lambda: re.search(r" and is \d+ seconds behind", texts()))  # on the leader
         assert all(db.health().ok for db in cluster.nodes.values())
         leads = next(db for name, db in cluster.nodes.items() if name not in db.cluster.lags())
-        shown = {each["node_id"]: each for each in json.loads(respond(leads, "/cluster", {}).body)}
+        body = respond(leads, "/cluster", {}, UNRESTRICTED).body
+        shown = {each["node_id"]: each for each in json.loads(body)}
         assert set(shown) == {"n1", "n2", "n3"} and shown[away]["lag"] > 1
         assert [each["role"] for each in shown.values()].count("leader") == 1
         cluster.start(away)

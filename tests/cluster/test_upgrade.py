@@ -14,7 +14,7 @@ import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.cluster.other_release import MARK  # noqa: E402
 from support.cluster.replacing import check, counted  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402
@@ -32,11 +32,11 @@ def log_of(nodes, name):
 
 def test_the_fields_to_return_are_not_in_the_log(tmp_path):
     """A node of release 0.1.0 would reject the argument, even if it is None."""
-    with Cluster(tmp_path, 1) as nodes:
-        jobs = nodes.nodes["n1"].create_collection("jobs", consistency="strong")
-        jobs.put("a", {"n": 1})
-        assert jobs.find_one_and_update({}, {"n": 2}, fields=["n"])["n"] == 2
-        assert jobs.find_one_and_update({}, {"n": 3}, fields=None)["n"] == 3
+    nodes = Cluster(tmp_path, timeout=DEADLINE)  # without n3, the log keeps protocol version 1
+    with nodes.start("n1") as db, nodes.start("n2"):
+        upsert = db.create_collection("jobs", consistency="strong").find_one_and_update
+        assert upsert({"k": 1}, {"n": 2}, upsert=True, fields=["n"]) == {"n": 2}
+        assert upsert({"k": 2}, {"n": 3}, upsert=True, fields=None) == {"k": 2, "n": 3}
     with velocity.open(tmp_path / "n1" / "journal", read_only=True) as log:
         entries = [each["data"] for each in log["log"].scan(start="e")]
     claims = [each for each in entries if b"find_one_and_update" in each]

@@ -19,6 +19,7 @@ from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.evaluation import SEARCH_CONDITIONS, Evaluation, NeedsUpgradeError
 from velocity.py.cluster.writes.proposer import Proposer
 from velocity.py.config.settings import Config
+from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 
@@ -52,10 +53,13 @@ class Writer:
             return self._evaluate(method, collection, args, kwargs)
         except NeedsUpgradeError:
             pass
+        rest = dict(kwargs)  # 0.1.0 lacks the argument that selects the fields to return
+        fields = rest.pop("fields", None) if method.name.startswith("find_one_and_") else None
         try:
-            return self._propose_call(method, collection, args, kwargs)
+            result = self._propose_call(method, collection, args, rest)
         except ConflictError:  # the upgrade has finished in the meantime
             return self._evaluate(method, collection, args, kwargs)
+        return result if fields is None else returned_part(fields)(result)
 
     def _propose_call(
         self,
