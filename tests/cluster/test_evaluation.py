@@ -191,7 +191,7 @@ def test_update_where_finishes_while_other_nodes_keep_writing_its_matches(handle
         finally:
             done.set()
         for each in beating:
-            each.result()
+            each.result(DEADLINE)
     assert handles[0]["j7"] == {"n": 3, "beats": sum(beats)}
 
 

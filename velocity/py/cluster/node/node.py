@@ -399,6 +399,8 @@ class Node(Driver):
 
     def _update_clock(self) -> None:
         self._clock.update(self.members.voters)
+        with contextlib.suppress(DatabaseClosedError):
+            self.state.set_clock(self.now())
 
     def _last_stamp(self) -> int:
         """Return the time of the newest entry in the log, or 0."""

@@ -87,7 +87,7 @@ class Claims:
             taken = set(reserved)
             first = next((each for each in matches if each.id not in taken), matches[0])
             reserved.append(first.id)
-        return [first.id, *{each.id for each in random.choices(matches, k=SPARES)}]
+        return [first.id, *(each.id for each in random.choices(matches, k=SPARES))]
 
     def _release(self, number: int, id: str) -> None:
         with self._lock:
