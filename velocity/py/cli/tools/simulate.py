@@ -34,10 +34,16 @@ def add_commands(commands: Any) -> None:
         parser.add_argument(
             option, type=int, default=default, metavar="N", help=f"{help} ({default} by default)"
         )
-    parser.add_argument(
+    kinds = parser.add_mutually_exclusive_group()
+    kinds.add_argument(
         "--eventual",
         action="store_true",
         help="simulate collections with the eventual consistency level",
+    )
+    kinds.add_argument(
+        "--replicas",
+        action="store_true",
+        help="simulate calls of all methods on unequal nodes, and compare the replicas",
     )
     add_json(parser)
 
@@ -45,14 +51,20 @@ def add_commands(commands: Any) -> None:
 def run(options: argparse.Namespace) -> int:
     from velocity.py.simulation.disks import InvariantViolation
     from velocity.py.simulation.eventual import EventualWorld
+    from velocity.py.simulation.replicas import ReplicaWorld
     from velocity.py.simulation.world import World
 
     if not 1 <= options.nodes <= 9:
         raise InputError(f"--nodes must be between 1 and 9, got {options.nodes}")
     check_minimum("--schedules", options.schedules, 1)
     check_minimum("--steps", options.steps, 1)
-    kind = EventualWorld if options.eventual else World
-    writes = "local writes" if options.eventual else "acknowledged writes"
+    kind: type[World | ReplicaWorld]
+    if options.replicas:
+        kind, shown = ReplicaWorld, ["calls", "entries", "crashes", "snapshots"]
+    elif options.eventual:
+        kind, shown = EventualWorld, ["local writes", *SHOWN]
+    else:
+        kind, shown = World, ["acknowledged writes", *SHOWN]
     total: Counter[str] = Counter()
     broken = 0
     progress = Progress("simulate", options.schedules)
@@ -67,7 +79,7 @@ def run(options: argparse.Namespace) -> int:
         progress.show(seed - options.seed + 1)
     progress.end(options.schedules)
     total["reads"] = sum(count for name, count in total.items() if name.endswith(" reads"))
-    counts = {name: total[name] for name in (writes, *SHOWN)}
+    counts = {name: total[name] for name in shown}
     seen = ", ".join(counted(count, name) for name, count in counts.items())
     print_result(
         options,

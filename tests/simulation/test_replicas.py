@@ -1,0 +1,134 @@
+"""Simulated replicas stay equal under calls of the whole method table, and bugs are detected."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from importlib.util import find_spec
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+from support.cluster.unequal_nodes import (  # noqa: E402
+    apply_pipelines_everywhere,
+    use_own_random_numbers,
+)
+from support.waiting import DEADLINE  # noqa: E402
+from velocity.py.api.methods import METHODS  # noqa: E402
+from velocity.py.cluster.state import operations  # noqa: E402
+from velocity.py.cluster.state.replica import Replica  # noqa: E402
+from velocity.py.cluster.writes import proposer  # noqa: E402
+from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
+from velocity.py.simulation.replica_node import ReplicaNode  # noqa: E402
+from velocity.py.simulation.replicas import ReplicaWorld  # noqa: E402
+from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE  # noqa: E402
+
+
+def test_every_method_is_drawn_or_exempt():
+    assert sorted([*DRAWN, *EXEMPT]) == sorted(METHODS)
+
+
+def test_a_schedule_completes_every_method_and_meets_every_rejection():
+    world = ReplicaWorld(3, 4)
+    world.run(750)
+    missing = set(DRAWN) - set(OF_A_NODE) - set(world.workload.completed)
+    has_extras = all(map(find_spec, ("numpy", "pyarrow", "tantivy")))
+    assert missing <= (set() if has_extras else {"column", "put_arrow", "search", "to_arrow"})
+    assert set(world.workload.rejected) >= {
+        "ConsistencyError", "DuplicateKeyError", "MemoryLimitError", "NotFoundError", "QueryError",
+        "SchemaError", "UniqueError",
+    }  # fmt: skip
+    assert all(world.count[name] for name in ("crashes", "snapshots", "events"))
+
+
+def test_effects_in_several_parts(monkeypatch):
+    monkeypatch.setattr(proposer, "PART_SIZE", 300)
+    world = ReplicaWorld(3, 2)
+    world.run(200)
+    assert any(operations.PART.encode() in entry for entry in world.log)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [1, 2, 3, 5])
+def test_many_schedules(nodes):
+    for seed in range(100 * nodes, 100 * nodes + 5):
+        ReplicaWorld(nodes, seed).run(2000)
+
+
+def test_a_seed_replays_its_run():
+    first, second, other = (ReplicaWorld(3, seed) for seed in (3, 3, 4))
+    for world in (first, second, other):
+        world.run(200)
+    assert first.agreed == second.agreed != other.agreed
+
+
+@pytest.mark.slow
+def test_the_command_replays_a_seed_in_another_process():
+    def simulate(hash_seed):
+        command = [sys.executable, "-m", "velocity", "simulate", "--replicas", "--json"]
+        environment = os.environ | {"PYTHONHASHSEED": hash_seed}
+        return json.loads(subprocess.check_output(command, env=environment, timeout=DEADLINE))
+
+    result = simulate("1")
+    assert result == simulate("2")
+    assert result["broken"] == 0 and result["calls"] > 2000
+
+
+def ties_follow_the_local_order(monkeypatch):
+    def choose(collection, filter, order, candidates):
+        return next(iter(collection.any_matches(filter, order, 1)), None)
+
+    monkeypatch.setattr(operations, "choose", choose)
+
+
+def random_numbers_are_drawn_on_each_node(monkeypatch):
+    apply_pipelines_everywhere(monkeypatch.setattr)
+    use_own_random_numbers(monkeypatch.setattr)
+
+
+def only_the_contents_reveal_the_random_numbers(monkeypatch):
+    random_numbers_are_drawn_on_each_node(monkeypatch)
+    monkeypatch.setattr("velocity.py.simulation.replicas.COMPARE_INTERVAL", 10)
+    monkeypatch.setattr(ReplicaNode, "check_checksum", lambda self: None)
+    monkeypatch.setattr(ReplicaWorld, "check_replies", lambda *arguments: None)
+
+
+def searches_are_not_guarded(monkeypatch):
+    monkeypatch.setattr(operations.Operations, "_check_search", lambda *arguments: None)
+
+
+def effects_have_no_conditions(monkeypatch):
+    decoded = operations.Operations._decoded
+
+    def unconditional(self, data):
+        return (op if op[0] != "rewrite" else (*op[:5], None) for op in decoded(self, data))
+
+    monkeypatch.setattr(operations.Operations, "_decoded", unconditional)
+
+
+def retried_proposals_are_applied_again(monkeypatch):
+    monkeypatch.setattr(Replica, "is_duplicate", lambda *arguments: False)
+    monkeypatch.setattr(ReplicaWorld, "check_replies", lambda *arguments: None)
+
+
+@pytest.mark.parametrize(
+    ("inject", "symptom"),
+    [
+        (ties_follow_the_local_order, "reply|checksum"),
+        (random_numbers_are_drawn_on_each_node, "checksum"),
+        (only_the_contents_reveal_the_random_numbers, "luck"),
+        (searches_are_not_guarded, "upserts have inserted"),
+        (effects_have_no_conditions, "counters must sum"),
+        pytest.param(
+            retried_proposals_are_applied_again, "counters must sum", marks=pytest.mark.slow
+        ),
+    ],
+)
+def test_an_injected_bug_is_detected(monkeypatch, inject, symptom):
+    inject(monkeypatch)
+    with pytest.raises(InvariantViolation, match=symptom):
+        for seed in range(10):
+            ReplicaWorld(3, seed).run(1000)

@@ -1,0 +1,127 @@
+"""A simulated node with a real replica and the real write path, on a modelled Raft log."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from typing import Any, cast
+
+from velocity._core.waiting import Call
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.raft.entries import CallBatch, unpack
+from velocity.py.cluster.replicated import ReplicatedBackend
+from velocity.py.cluster.state.operations import Pause
+from velocity.py.cluster.state.replica import Failure, Replica, Reply
+from velocity.py.config.settings import Config
+
+START = 1  # the applied index of a new replica
+
+
+class ModelledProposals:
+    """The part of ProposalQueue that calls use. The world enforces pauses."""
+
+    holder: str | None = None
+
+    def exempt(self, holder: str, payload: bytes) -> None:
+        """Do nothing: only the holder runs during a pause."""
+
+    def wake_if_due(self) -> None:
+        """Do nothing: there is no driver."""
+
+    def calls(self) -> list[Call]:
+        """A node runs one call at a time, so no other is pending."""
+        return []
+
+
+class ModelledBackend(ReplicatedBackend):
+    """Like NodeBackend, it also finds a collection that is newer than the replica."""
+
+    def collection(self, name: str) -> Collection:
+        if name not in self.node.replica.db:
+            self.node.read_barrier(self.config.timeout)
+        return super().collection(name)
+
+
+class ReplicaNode:
+    """The part of Node that ReplicatedBackend uses. The world advances while a call waits."""
+
+    def __init__(self, world: Any, name: str, settings: dict[str, Any], skew: int) -> None:
+        self.world, self.name, self._settings = world, name, settings
+        self.skew = skew  # of its wall clock, in ns
+        self.members = world.members
+        self._directory = os.path.join(world.directory, name)
+        self._open()
+
+    def _open(self) -> None:
+        self.writes = ModelledProposals()
+        self._replies: dict[tuple[int, int], Reply] = {}  # by batch number and position
+        self.replica = Replica(
+            self._directory, self._settings, self.members, START, self._on_applied
+        )
+        self.db = VelocityDB(backend=ModelledBackend(cast(Node, self), Config()))
+
+    def apply(self, count: int | None = None) -> None:
+        """Apply `count` more entries, or all."""
+        with self.world.outside_calls():
+            for data in self.world.log[self.replica.applied[0] - START :][:count]:
+                index = self.replica.applied[0] + 1
+                self.replica.apply(index, 1, unpack(data), self.members)
+                self.check_checksum()
+
+    def check_checksum(self) -> None:
+        what = f"the checksum at index {self.replica.applied[0]}"
+        self.world.agree(self.name, what, self.replica.checksum())
+
+    def _on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
+        self.world.check_replies(self.name, batch, replies)
+        for position, reply in enumerate(replies):
+            self._replies[batch.number, position] = reply
+            if type(reply) is Pause:
+                self.writes.holder = reply.holder if reply.seconds else None
+
+    def restart(self, loses_writes: bool) -> None:
+        """Restart. With `loses_writes`, the files are as they were at the previous restart."""
+        self.replica.close()
+        image = f"{self._directory}.image"
+        source, target = (image, self._directory) if loses_writes else (self._directory, image)
+        shutil.rmtree(target, ignore_errors=True)
+        if os.path.exists(source):
+            shutil.copytree(source, target)
+        self._open()
+        self.check_checksum()
+
+    def install_snapshot(self, source: ReplicaNode) -> None:
+        path = f"{self._directory}.snapshot"
+        source.replica.set_clock(self.world.now)
+        source.replica.db.backup(path)
+        self.replica.install(path)
+        os.unlink(path)
+        self.writes = ModelledProposals()
+        self.check_checksum()
+
+    # --- the interface of Node ---
+
+    def can_read_locally(self) -> bool:
+        return False
+
+    def read_barrier(self, timeout: float, document: Any = None) -> None:
+        self.apply()
+        self.world.interleave()
+
+    def write(self, payload: bytes, timeout: float) -> Reply:
+        self.world.interleave()  # between the evaluation and the proposal
+        place = self.world.propose(payload)
+        self.world.interleave()  # these calls join the entry
+        self.world.commit()
+        self.apply()
+        reply = self._replies[place]
+        if type(reply) is Failure:
+            raise reply.error
+        return reply
+
+    def submit(self, queue: ModelledProposals, call: Call) -> None:
+        self.world.propose(call.payload)
+        self.world.commit()
+        self.apply()

@@ -1,0 +1,195 @@
+"""Simulates calls to quorum and strong collections on unequal nodes, and compares the replicas.
+
+The replicas, their files and the write path are real. The Raft log is a list, since world.py
+simulates Raft. Calls overlap without threads: while one waits, the world takes further steps, in
+which the other nodes run calls of their own.
+"""
+
+from __future__ import annotations
+
+import random
+import tempfile
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any
+from unittest.mock import patch
+
+from velocity._core.engine import set_fixed_time
+from velocity.py.api.database import VelocityDB
+from velocity.py.cluster.node.node import EXPIRE
+from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.operations import Pause
+from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.cluster.writes import contention
+from velocity.py.simulation.contents import compare, contents_of
+from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.ledger import Ledger
+from velocity.py.simulation.replica_node import ReplicaNode
+from velocity.py.simulation.workload import OF_A_NODE, Workload, create_collections
+from velocity.py.values.clock import fixed_time
+
+SECOND = 1_000_000_000
+EPOCH = 1_700_000_000 * SECOND
+SKEWS = 0, 3600 * SECOND, -90 * SECOND
+SETTINGS: tuple[dict[str, Any], ...] = (
+    {"storage_mode": "hybrid"},
+    {"storage_mode": "memory-first", "max_memory": 500_000},
+    {"storage_mode": "persistent", "cache_size": 1},
+)
+OVERLAP = 0.2  # the probability that the world takes another step while a call waits
+COMPARE_INTERVAL = 250  # steps between two comparisons of all contents
+
+
+class ReplicaWorld:
+    """One schedule. The same size and seed give the same run."""
+
+    def __init__(self, size: int, seed: int) -> None:
+        self._seed, self._random = seed, random.Random(seed)
+        names = tuple(f"n{number}" for number in range(1, size + 1))
+        self.members = Members(names, version=NEWEST_VERSION)
+        self.now = EPOCH  # the cluster's time
+        self.log: list[bytes] = []
+        self.count: Counter[str] = Counter()
+        self.workload = Workload(seed, without=OF_A_NODE)
+        self.agreed: dict[str, tuple[str, Any]] = {}  # the first node with a result, and that
+        self._pending: list[bytes] = []  # the calls of the next entry
+        self._nodes: list[ReplicaNode] = []
+        self._calling: list[ReplicaNode] = []  # the nodes in a call; the last one is running
+        self._ready = False  # whether the collections exist
+        self._steps = 0
+
+    def run(self, steps: int) -> None:
+        """Raises InvariantViolation."""
+        with ExitStack() as stack:
+            self.directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="velocity-"))
+            # The write path draws from the global generator, and measures its attempts.
+            stack.callback(random.setstate, random.getstate())
+            random.seed(self._seed)
+            stack.enter_context(patch.object(contention, "steady_clock", lambda: self.now / SECOND))
+            stack.callback(self._close)
+            for number, name in enumerate(self.members.voters):
+                settings, skew = SETTINGS[number % len(SETTINGS)], self._random.choice(SKEWS)
+                self._nodes.append(ReplicaNode(self, name, settings, skew))
+            self._call(self._nodes[0], create_collections)
+            self._ledger: Ledger = self._call(self._nodes[0], Ledger)
+            self._ready = True
+            while self._steps < steps:
+                end = min(steps, self._steps + COMPARE_INTERVAL)
+                while self._steps < end:
+                    self._step()
+                self._compare()
+
+    def _close(self) -> None:
+        for node in self._nodes:
+            node.replica.close()
+
+    def _step(self) -> None:
+        self._steps += 1
+        self.now += self._random.randrange(SECOND // 50)
+        node = self._random.choice([each for each in self._nodes if each not in self._calling])
+        roll = self._random.random()
+        if roll < 0.7:
+            self._call(node, self.workload.call)
+            self.count["calls"] += 1
+        elif roll < 0.87:
+            self._call(node, lambda db: self._ledger.increment(db, self._random))
+            self.count["calls"] += 1
+        elif roll < 0.9:
+            self._call(node, self._ledger.check)
+        elif roll < 0.95:
+            node.apply(self._random.randint(1, 3))
+        elif roll < 0.97:
+            self.propose(EXPIRE)
+            self.commit()
+        elif roll < 0.98:
+            self.log.append(self._random.choice(self.log[-5:]))  # a retried proposal
+        else:
+            self._disturb(node)
+
+    def _disturb(self, node: ReplicaNode) -> None:
+        """Each of these changes the node's files, or the order in which its indexes were built."""
+        source = max(self._nodes, key=lambda each: each.replica.applied)
+        roll = self._random.random()
+        if roll < 0.15:
+            node.replica.db.compact()
+        elif roll < 0.5 and source is not node:
+            node.install_snapshot(source)
+            self.count["snapshots"] += 1
+        else:
+            node.restart(loses_writes=self._random.random() < 0.5)
+            self.count["crashes"] += 1
+
+    def _compare(self) -> None:
+        for node in self._nodes:
+            node.apply()
+        self.count["events"] += compare({it.name: contents_of(it.replica) for it in self._nodes})
+        self._call(self._nodes[0], self._ledger.check)
+
+    # --- calls and their clocks ---
+
+    def _call(self, node: ReplicaNode, call: Callable[[VelocityDB], Any]) -> Any:
+        self._calling.append(node)
+        self._set_clocks()
+        try:
+            return call(node.db)
+        finally:
+            self._calling.pop()
+            _release_clocks()
+
+    def _set_clocks(self) -> None:
+        """Expressions and new ids use the node's wall clock, and expiry the cluster's time."""
+        self.now += 1000
+        fixed_time(self.now + self._calling[-1].skew).__enter__()
+        set_fixed_time(self.now)
+
+    @contextmanager
+    def outside_calls(self) -> Iterator[None]:
+        """Suspend the clocks of the running call, if there is one."""
+        _release_clocks()
+        yield
+        if self._calling:
+            self._set_clocks()
+
+    def interleave(self) -> None:
+        """Let other nodes act while a call waits, unless it has paused their proposals."""
+        idle = len(self._calling) < len(self._nodes)
+        if self._ready and idle and not self._calling[-1].writes.holder:
+            with self.outside_calls():
+                while self._random.random() < OVERLAP:
+                    self._step()
+
+    # --- the log ---
+
+    def propose(self, call: bytes) -> tuple[int, int]:
+        """Add a call to the next entry. Return the batch's number and the position in it."""
+        self._pending.append(call)
+        return self.count["entries"] + 1, len(self._pending) - 1
+
+    def commit(self) -> None:
+        if self._pending:
+            self.count["entries"] += 1
+            self.now += 1000
+            number, calls, self._pending = self.count["entries"], self._pending, []
+            self.log.append(pack(CallBatch(1, number, number, self.now, calls, NEWEST_VERSION)))
+
+    # --- invariants ---
+
+    def check_replies(self, node: str, batch: CallBatch, replies: list[Reply]) -> None:
+        for position, reply in enumerate(replies):
+            if type(reply) is not Pause:
+                value = type(reply.error).__name__ if type(reply) is Failure else reply
+                self.agree(node, f"reply {position} of batch {batch.number}", repr(value))
+
+    def agree(self, node: str, what: str, value: Any) -> None:
+        """Raise InvariantViolation if another node, or an earlier replay, had another result."""
+        first, expected = self.agreed.setdefault(what, (node, value))
+        if value != expected:
+            raise InvariantViolation(
+                f"{what} was {expected!s:.300} on {first}, but is {value!s:.300} on {node}"
+            )
+
+
+def _release_clocks() -> None:
+    fixed_time(0).__exit__()
