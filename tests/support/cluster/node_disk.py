@@ -1,4 +1,7 @@
-"""Runs `velocity` with a disk whose state is set by lines on stdin: "full", "slow" or "good"."""
+"""Runs `velocity` with a disk whose state is set by lines on stdin.
+
+The states are "full", "failed" (syncs fail for lack of space), "slow" and "good".
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,8 @@ def obey():
     while state := os.read(0, 100).decode().strip():
         engine.file_watch(slowly if state == "slow" else None)
         if state == "full":
+            engine.fault_set("allocate", 0, errno.ENOSPC)
+        elif state == "failed":
             engine.fault_set("sync", 0, errno.ENOSPC)
         else:
             engine.fault_clear()

@@ -34,12 +34,13 @@ class Nodes:
         for name in ("n1", "n2", "n3"):
             self.start(name, None if name == "n1" else "n1")
 
-    def start(self, name, join=None, speaks=None):
+    def start(self, name, join=None, speaks=None, flags=()):
         """`speaks` simulates another release: its oldest and newest cluster protocol version."""
         if not (self.directory / name).exists():
             self.links.add(name)
         arguments = ["serve", "--node-id", name, "-d", "data", "--listen", f"unix:{name}"]
         arguments += ["--join", f"unix:{join}"] if join else []
+        arguments += flags
         program = (
             ["support.cluster.other_release", *map(str, speaks)]
             if speaks
@@ -53,7 +54,7 @@ class Nodes:
             text=True,
             env=os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/tests", "PYTHONFAULTHANDLER": "1"},
         )
-        assert process.stdout.readline() == f"ready unix:{name}\n"
+        assert process.stdout.readline().split()[:2] == ["ready", f"unix:{name}"]
         self.processes[name] = process
 
     def kill(self, name):
@@ -85,7 +86,7 @@ class Nodes:
         self.processes[name].send_signal(signal.SIGCONT)
 
     def disk(self, name, state):
-        """Make the node's disk "full", "slow" or "good"."""
+        """Make the node's disk "full", "failed", "slow" or "good"."""
         process = self.processes[name]
         print(state, file=process.stdin, flush=True)
         assert process.stdout.readline() == f"{state}\n"

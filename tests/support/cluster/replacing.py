@@ -96,7 +96,7 @@ def disk_is_slow(nodes, counting, choose):
 
 def disk_is_full(nodes, counting, choose):
     leader = nodes.leader()
-    nodes.disk(leader, "full")
+    nodes.disk(leader, "failed")
     counting.wait_for_progress()
     nodes.kill(leader)
     nodes.start(leader)

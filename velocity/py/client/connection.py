@@ -26,12 +26,11 @@ from velocity.py.wire.frames import (
     framed,
 )
 from velocity.py.wire.handshake import SHUTTING_DOWN, STOP_NOTICE
+from velocity.py.wire.tcp import configure_tcp
 from velocity.py.wire.tls_errors import without_internals
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 SILENCE_MAX = 3600.0  # the same with a long timeout
-# A connection to a vanished peer fails after 30 seconds: idle time, interval, probe count.
-KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
 BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_interrupt
 
 
@@ -199,11 +198,7 @@ def connected_to(address: Address, timeout: float) -> socket.socket:
     """Return a socket that is connected to the address."""
     if address.path is None:
         connected = socket.create_connection((address.host, address.port), timeout)
-        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for name, value in KEEPALIVE.items():  # not every system has them
-            if hasattr(socket, name):
-                connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        configure_tcp(connected)
         return connected
     connected = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:

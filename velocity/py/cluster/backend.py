@@ -26,7 +26,7 @@ from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.monitoring import NodeAdmin
 from velocity.py.cluster.node.batching import RequestBatcher
 from velocity.py.cluster.node.join import enter_cluster
-from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.transport import serve_peer
 from velocity.py.cluster.raft.members import REPLICA_META
@@ -86,7 +86,7 @@ class NodeBackend(EmbeddedBackend):
             settings = {name: getattr(config, name) for name in REPLICA_SETTINGS}
             listener = Listener(address_of(cluster.listen))
             try:
-                self.node = Node(cluster, directory, config.replication_factor, settings)
+                self.node = ManagedNode(cluster, directory, config.replication_factor, settings)
             except BaseException:
                 listener.socket.close()
                 raise
@@ -133,20 +133,37 @@ class NodeBackend(EmbeddedBackend):
             cluster_id=lambda: node.replica.members.cluster,
         )
         self.admin.servers.append(self.server)
-        node.on_failure = self.server.close  # its clients go to other nodes
-        if node.failure:  # it failed before on_failure was set
-            self.server.close()
+        node.on_failure, node.on_resume = self._on_failure, self._on_resume
+        if node.fatal:  # it failed before on_failure was set
+            self._on_failure()
         enter_cluster(node, cluster, timeout)
 
+    def _on_failure(self) -> None:
+        self.sender.stop()
+        self.sender.join()
+        if self.node.fatal and self.server is not None:
+            self.server.close()  # its clients go to other nodes
+
+    def _on_resume(self) -> None:
+        self.sender = Sender(self.node)
+
     def close(self) -> None:
-        if not self.closed:
+        try:
+            if not self.closed:
+                self._close_node()
+        finally:
+            super().close()
+
+    def _close_node(self) -> None:
+        try:
+            self.node.prepare_to_close()
             if self.server is not None:
                 self.server.close()
+        finally:
             self.sender.stop()
             self.node.close()  # fails the waiting calls
             self.sender.join()
             self._replicated.close()
-        super().close()
 
     def prepare_for_tasks(self) -> None:
         self.replicated.prepare_for_tasks()

@@ -8,13 +8,13 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from typing import Any, TypeVar
 
 from velocity._core.engine import Engine
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.api.cluster import Cluster
 from velocity.py.backends.embedded import EmbeddedAdmin
 from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
-from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
@@ -23,11 +23,13 @@ from velocity.py.records.results import Stats
 
 T = TypeVar("T")
 
+BARRIER_TIMEOUT = 0.8  # seconds; Kubernetes gives a probe one second by default
+
 
 class NodeAdmin(EmbeddedAdmin):
     """The Admin of a node. `directory` is the absolute path of its data directory."""
 
-    def __init__(self, local: Engine, config: Config, node: Node, directory: str) -> None:
+    def __init__(self, local: Engine, config: Config, node: ManagedNode, directory: str) -> None:
         super().__init__(local, config)
         self._node, self._directory = node, directory
 
@@ -82,17 +84,52 @@ class NodeAdmin(EmbeddedAdmin):
             own[name] = per_node_base(self._engine) + counters[name]
         return self._stats({**counters, **own})
 
+    def needs_restart(self) -> bool:
+        return self._node.fatal or super().needs_restart()
+
+    def unready_reason(self) -> str | None:
+        node = self._node
+        reasons = {
+            "stopping": node.closing.is_set(),
+            "disk full": node.failure or self._fails("disk"),
+            "removed": node.left,
+            "diverged": node.divergence,
+            "no leader": node.leader is None,
+        }
+        found = next((reason for reason, applies in reasons.items() if applies), None)
+        return found or (None if self._is_in_sync() else "not in sync")
+
+    def _is_in_sync(self) -> bool:
+        """Whether a linearizable read would succeed promptly."""
+        try:
+            self._node.check_serving()
+            self._node.read_barrier(BARRIER_TIMEOUT)
+        except UnavailableError:
+            return False
+        return True
+
+    def _cluster_check(self) -> str:
+        node = self._node
+        leader = node.leader
+        try:
+            node.check_serving()
+        except UnavailableError:
+            return node.describe_outage()
+        # A node that the leader rejects may still receive its heartbeats.
+        unconnected = leader and leader != node.name and node.transport.error_for(leader)
+        if leader is None or (unconnected and not self._is_in_sync()):
+            return node.describe_outage()
+        return f"ok: the leader is {leader}{node.transport.describe_errors()}"
+
     def _checks(self) -> dict[str, str]:
-        if leader := self._node.leader:
-            found = f"ok: the leader is {leader}{self._node.transport.describe_errors()}"
-        else:
-            found = self._node.describe_outage()
         state = self._node.state
-        checks = {"cluster": found, "replica": self._node.divergence or "ok"}
-        with suppress(UnavailableError):
+        checks = {"cluster": self._cluster_check(), "replica": self._node.divergence or "ok"}
+        with suppress(UnavailableError, DatabaseClosedError):
             if not state.replica.is_swapping:
                 return self._reading(lambda: merged_checks(self._engine, state.engines, checks))
-        checks["replica"] = self._node.divergence or "ok: installing a snapshot"
+        checks["replica"] = (
+            self._node.divergence or self._node.failure or "ok: installing a snapshot"
+        )
         return merged_checks(self._engine, [state.eventual.engine], checks)
 
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:

@@ -29,7 +29,6 @@ from velocity.py.config.settings import Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
-from velocity.py.server.deadline import bounded
 from velocity.py.server.dispatch import WireCall, execute
 from velocity.py.server.session import Session, handle_of
 
@@ -89,11 +88,11 @@ class ReplicatedCollection(RpcCollection):
     def __init__(self, backend: ReplicatedBackend, name: str, number: int) -> None:
         super().__init__(backend, name, number)
         self._documents = LogWrites(backend, self)
-        self._node, self._can_read_locally = backend.node, backend.node.can_read_locally
+        self._node = backend.node
         self._local: DirectCollection | None = None
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
-        if consistency is None and self._can_read_locally():
+        if consistency is None and self._node.can_read_locally():
             try:
                 return self._in_replica().get(id, default)
             except DatabaseClosedError:  # a snapshot is replacing that replica
@@ -102,8 +101,8 @@ class ReplicatedCollection(RpcCollection):
         return default if found is None else found
 
     def __getitem__(self, id: str) -> Document:
-        local, can_read_locally = self._local, self._can_read_locally
-        if local is not None and can_read_locally():
+        local = self._local
+        if local is not None and self._node.can_read_locally():
             try:
                 return local[id]
             except DatabaseClosedError:  # a snapshot has replaced that replica
@@ -208,7 +207,7 @@ class ReplicatedBackend(RpcBackend):
             key = None
             if collection is not None and method.name in BY_ID and args:
                 key = self.node.replica.quorum_read_key(collection.name, args[0])
-            self.node.read_barrier(bounded(self._config.timeout), key)
+            self.node.read_barrier(self._config.timeout, key)
         target = None if collection is None else named(collection)
         call = WireCall(method, target, list(args), dict(kwargs))
         found = self.node.replica.reading(lambda db: execute(db, call, session or Session()))

@@ -6,10 +6,12 @@ import operator
 import os
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime, timezone
 from typing import Any
 
 from velocity._core.engine import Engine, follower_lag
+from velocity._core.errors import DatabaseClosedError
 from velocity.py.config.settings import Config
 from velocity.py.embedded.call_stats import SLOW_KEPT, calls_of
 from velocity.py.monitoring.alerts import (
@@ -58,6 +60,23 @@ class Monitoring:
                 checks[check] = alert
         log_changes(self._logged, {check: checks[check] for check in alerts})
         return Health.of(checks)
+
+    def needs_restart(self) -> bool:
+        """Whether the database has failed in a way that only opening it again can repair."""
+        return self._fails("log")
+
+    def unready_reason(self) -> str | None:
+        """Return a fixed phrase for why the database cannot serve calls, or None if it can."""
+        return "disk full" if self._fails("disk") else None
+
+    def _fails(self, check: str) -> bool:
+        """Whether one of the core's checks fails in any engine."""
+        own, *others = self.engines()
+        results = [own.health()[check]]
+        for engine in others:
+            with suppress(DatabaseClosedError):  # a snapshot is replacing it
+                results.append(engine.health()[check])
+        return Level.ERROR in map(level_of, results)
 
     def _checks(self) -> dict[str, str]:
         """The results of the core's checks."""

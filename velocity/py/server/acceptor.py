@@ -18,6 +18,7 @@ from typing import Any
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.wire.addresses import host_and_port
+from velocity.py.wire.tcp import configure_tcp
 
 CLIENTS_MAX = 10_000  # connections, each with a thread
 HANDSHAKES_MAX = 1024  # concurrent ones
@@ -26,8 +27,6 @@ HANDSHAKE_TIMEOUT = 10.0  # seconds for TLS and the first message together
 HANDSHAKE_GRACE = 1.0  # seconds before a handshake may have to make way for a new one
 ACCEPT_WAIT = 0.5  # seconds: on macOS, shutting the listener down does not end an accept
 BACKOFF = 0.1  # seconds to pause when no connection can be accepted
-# A connection to a vanished client fails after 30 seconds: idle time, interval, probe count.
-KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
 
 
 def _descriptors_max() -> int:
@@ -128,11 +127,7 @@ class Acceptor:
 def _configure(connection: socket.socket, stall_timeout: float) -> None:
     connection.settimeout(stall_timeout)
     if connection.family != socket.AF_UNIX:
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for name, value in KEEPALIVE.items():  # not every system has them
-            if hasattr(socket, name):
-                connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        configure_tcp(connection)
 
 
 def _describe_origin(address: Any) -> str:

@@ -10,7 +10,7 @@ import resource
 import signal
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
@@ -41,6 +41,7 @@ SLOW_QUERY = 0.1  # seconds
 # Seconds. A signal delivered to another thread is handled only when the main thread wakes up.
 SIGNAL_POLL = 0.2
 HEALTH_CHECK_INTERVAL = 30.0  # seconds between health checks
+EXIT_FAILED = 1  # the node has stopped because of an error
 OPEN_FILES = 65_536  # the limit that the server requests, for its connections and data files
 
 
@@ -55,7 +56,8 @@ def add_commands(commands: Any) -> None:
             "serve -d shop --listen 127.0.0.1:7001 --http 127.0.0.1:8080",
             "serve -d n2 --node-id n2 --listen 127.0.0.1:7002 --join 127.0.0.1:7001",
         ],
-        "Runs until it receives SIGINT or SIGTERM. SIGHUP reloads the TLS certificates.",
+        "Runs until it receives SIGINT or SIGTERM, or until its node fails or is removed from the "
+        "cluster. SIGHUP reloads the TLS certificates.",
     )
     add_data_dir(
         parser,
@@ -136,7 +138,7 @@ def _tls(options: argparse.Namespace) -> TLSConfig | None:
     return tls_of(options)
 
 
-def _web_ui(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManager[Any]:
+def _web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManager[Any]:
     """Return a context manager that yields the server for --http, or None without that option."""
     if options.http is None:
         if options.http_token is not None:
@@ -153,7 +155,7 @@ def _web_ui(options: argparse.Namespace, db: VelocityDB) -> AbstractContextManag
         if not token:
             raise InputError(f"{options.http_token}: the token file is empty")
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
-    return PageServer(db, address_of(options.http), token, certificate)
+    return PageServer(config, address_of(options.http), token, certificate)
 
 
 def run_serve(options: argparse.Namespace) -> int:
@@ -161,9 +163,7 @@ def run_serve(options: argparse.Namespace) -> int:
     logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alerts, rejected clients
     _raise_open_files_limit()
     if config.cluster is not None:
-        with _handling_signals() as signals, VelocityDB(config) as db:
-            _run_until_shutdown(options, db, [config.cluster.listen], signals)
-        return 0
+        return _run_node(options, config, config.cluster.listen)
     addresses = options.listen
     if not addresses:
         if config.data_dir is None:
@@ -173,10 +173,31 @@ def run_serve(options: argparse.Namespace) -> int:
     checked = checked_addresses(addresses, tls, options.insecure)  # before any file is created
     if tls and options.http is None and all(each.path is not None for each in checked):
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
-    with _handling_signals() as signals, VelocityDB(config) as db:
+    with _handling_signals() as signals, _web_ui(options, config) as page, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
-            _run_until_shutdown(options, db, server.addresses, signals)
+            _report_ready(options, db, page, server.addresses)
+            _run_until_shutdown(db, page, signals)
     return 0
+
+
+def _run_node(options: argparse.Namespace, config: Config, address: str) -> int:
+    """Run a node until a signal, or until it has stopped for good.
+
+    Its removal is a success, so that a supervisor does not restart it.
+    """
+    with _handling_signals() as signals, _web_ui(options, config) as page:
+        with signals.exiting():  # joining a cluster can take long
+            db = VelocityDB(config)
+        backend: Any = db._backend
+        node = backend.node
+        try:
+            _report_ready(options, db, page, [address])
+            _run_until_shutdown(db, page, signals, lambda: node.fatal or node.left)
+            if node.fatal or node.left:
+                print_notice(f"velocity serve: {node.describe_outage()}")
+        finally:
+            db.close()
+    return EXIT_FAILED if node.fatal else 0
 
 
 def _raise_open_files_limit() -> None:
@@ -188,41 +209,49 @@ def _raise_open_files_limit() -> None:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
-def _run_until_shutdown(
-    options: argparse.Namespace, db: VelocityDB, addresses: Sequence[str], signals: _Signals
+def _report_ready(
+    options: argparse.Namespace, db: VelocityDB, page: Any, addresses: Sequence[str]
 ) -> None:
-    """Report that the server is ready, then check its health periodically until a signal."""
-    with _web_ui(options, db) as page:
-        url = page.url if page else None
-        mode = db.config.storage_mode.value
-        directory = db.config.data_dir and os.path.abspath(db.config.data_dir)
-        if directory is None:
-            print_notice(
-                "velocity serve: memory-only mode: nothing is stored, all data is lost on exit"
-            )
-        else:
-            print_notice(f"velocity serve: data is stored in {directory} ({mode} mode)")
-        print_result(
-            options,
-            {
-                "ready": True,
-                "addresses": list(addresses),
-                "page": url,
-                "data_dir": directory,
-                "storage_mode": mode,
-            },
-            " ".join(["ready", *addresses, *([url] if url else [])]),
+    if page:
+        page.attach(db)
+    url = page.url if page else None
+    mode = db.config.storage_mode.value
+    directory = db.config.data_dir and os.path.abspath(db.config.data_dir)
+    if directory is None:
+        print_notice(
+            "velocity serve: memory-only mode: nothing is stored, all data is lost on exit"
         )
-        checked_at = time.monotonic()
-        while not signals.shutdown.wait(SIGNAL_POLL):
-            if signals.reload:
-                signals.reload = False
-                reload_certificates()
-                if page and page.certificate:
-                    page.certificate.reload()
-            if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
-                db.health()  # logs new warnings
-                checked_at = time.monotonic()
+    else:
+        print_notice(f"velocity serve: data is stored in {directory} ({mode} mode)")
+    print_result(
+        options,
+        {
+            "ready": True,
+            "addresses": list(addresses),
+            "page": url,
+            "data_dir": directory,
+            "storage_mode": mode,
+        },
+        " ".join(["ready", *addresses, *([url] if url else [])]),
+    )
+
+
+def _run_until_shutdown(
+    db: VelocityDB, page: Any, signals: _Signals, has_ended: Callable[[], bool] = bool
+) -> None:
+    """Check the database's health periodically, until a signal or until `has_ended`."""
+    checked_at = time.monotonic()
+    while not signals.shutdown.wait(SIGNAL_POLL) and not has_ended():
+        if signals.reload:
+            signals.reload = False
+            reload_certificates()
+            if page and page.certificate:
+                page.certificate.reload()
+        if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
+            db.health()  # logs new warnings
+            checked_at = time.monotonic()
+    if page:
+        page.report_stopping()
 
 
 class _Signals:
@@ -231,6 +260,16 @@ class _Signals:
     def __init__(self) -> None:
         self.shutdown = threading.Event()
         self.reload = False
+        self._exits = False
+
+    @contextmanager
+    def exiting(self) -> Iterator[None]:
+        """Let a shutdown signal interrupt the block with SystemExit."""
+        self._exits = True
+        try:
+            yield
+        finally:
+            self._exits = False
 
     def handle(self, number: int, frame: object) -> None:
         if number == signal.SIGHUP:
@@ -238,6 +277,8 @@ class _Signals:
         else:
             signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
             self.shutdown.set()
+            if self._exits:
+                raise SystemExit(0)
 
 
 @contextmanager

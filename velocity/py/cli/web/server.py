@@ -23,8 +23,10 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.web.certificate import Certificate
 from velocity.py.cli.web.connections import Connections
+from velocity.py.cli.web.probes import PROBES, probe
 from velocity.py.cli.web.routes import ROUTES, Response, error_response, respond
 from velocity.py.config.access import Role
+from velocity.py.config.settings import Config
 from velocity.py.runtime.aliases import ALIASES
 from velocity.py.server.permissions import UNRESTRICTED, Permissions, authenticate
 from velocity.py.wire.addresses import Address
@@ -51,34 +53,37 @@ class PageServer:
 
     def __init__(
         self,
-        db: VelocityDB,
+        db: VelocityDB | Config,
         address: Address,
         token: str | None = None,
         certificate: tuple[str, str] | None = None,
     ) -> None:
-        """Start the server.
+        """Start the server. With the settings of a database that is not open yet, it answers only
+        probes until `attach` is called.
 
         Data requests must send a bearer token if `token` is given or the database has grants:
         either `token`, which may read the entire database, or a token of a grant. `certificate`
         holds the paths of a TLS certificate and its key. Raises ConfigError for invalid arguments,
         and StorageError if the address cannot be bound.
         """
+        config = db if isinstance(db, Config) else db.config
         if address.path is not None:
             raise ConfigError(
                 f"the web UI address must be HOST:PORT, got the Unix socket {address.text}"
             )
-        if not address.is_local and not ((token or db.config.access) and certificate):
+        if not address.is_local and not ((token or config.access) and certificate):
             raise ConfigError(
                 f"{address.text} is not a loopback address, so the web UI requires a TLS "
                 "certificate, its key and a token"
             )
         self.certificate = None if certificate is None else Certificate(*certificate)
-        if certificate is not None:
-            db._backend.admin.monitor_certificate(certificate[0])
+        self._certificate_path = certificate and certificate[0]
         try:
-            self._server = _Server(db, address, token, self.certificate)
+            self._server = _Server(config, address, token, self.certificate)
         except OSError as error:
             raise StorageError(error.errno, f"{address.text}: {error.strerror}") from None
+        if not isinstance(db, Config):
+            self.attach(db)
         port = self._server.server_address[1]
         host = f"[{address.host}]" if ":" in address.host else address.host
         self.url = f"http{'s' if certificate else ''}://{host}:{port}/"
@@ -86,6 +91,16 @@ class PageServer:
             target=self._server.serve_forever, name="velocity-page", daemon=True
         )
         self._thread.start()
+
+    def attach(self, db: VelocityDB) -> None:
+        """Serve the database, which has been opened."""
+        if self._certificate_path:
+            db._backend.admin.monitor_certificate(self._certificate_path)
+        self._server.db = db
+
+    def report_stopping(self) -> None:
+        """Fail the readiness probe from now on."""
+        self._server.stopping = True
 
     def __enter__(self) -> PageServer:
         return self
@@ -106,10 +121,12 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = 128  # clients that wait for a slot
 
     def __init__(
-        self, db: VelocityDB, address: Address, token: str | None, certificate: Certificate | None
+        self, config: Config, address: Address, token: str | None, certificate: Certificate | None
     ) -> None:
-        self.db, self.token, self.certificate = db, token, certificate
-        self.requires_token = token is not None or db.config.access is not None
+        self.config, self.token, self.certificate = config, token, certificate
+        self.db: VelocityDB | None = None
+        self.stopping = False
+        self.requires_token = token is not None or config.access is not None
         self.host = address.host
         self.address_family = address.family
         self.connections = Connections()
@@ -162,8 +179,11 @@ class _Handler(BaseHTTPRequestHandler):
             if url.path == "/":  # the page hides the aliases in the JSON
                 content = content.replace(b"{aliases}", " ".join(ALIASES.values()).encode())
             return Response(200, kind, content)
+        if url.path in PROBES:
+            return probe(self.server.db, url.path, self.server.stopping)
         if url.path not in ROUTES:
-            hint = did_you_mean(url.path, ROUTES) or f". Available paths: /, {', '.join(ROUTES)}"
+            paths = [*ROUTES, *PROBES]
+            hint = did_you_mean(url.path, paths) or f". Available paths: /, {', '.join(paths)}"
             return error_response(404, f"path {url.path!r:.80} not found{hint}")
         if self._is_cross_site():
             return error_response(403, "cross-site requests are not allowed")
@@ -171,6 +191,8 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(
                 401, "missing or invalid token. Send the header Authorization: Bearer TOKEN"
             )
+        if self.server.db is None:
+            return error_response(503, "the database is not open yet")
         try:
             values = dict(parse_qsl(url.query, keep_blank_values=True))
             return respond(self.server.db, url.path, values, permissions)
@@ -204,14 +226,14 @@ class _Handler(BaseHTTPRequestHandler):
         header = self.headers.get("Authorization", "")
         presented = header.removeprefix("Bearer ").encode("latin-1")
         if server.token is not None and hmac.compare_digest(presented, server.token.encode()):
-            if server.db.config.access is None:
+            if server.config.access is None:
                 return UNRESTRICTED
-            on_node = server.db.config.cluster is not None
+            on_node = server.config.cluster is not None
             return Permissions("the web UI's token", [(Role.READ_ONLY, None)], on_node)
-        if server.db.config.access is None or not presented:
+        if server.config.access is None or not presented:
             return None
         try:
-            return authenticate(server.db.config, presented.decode("utf-8", "replace"))
+            return authenticate(server.config, presented.decode("utf-8", "replace"))
         except PermissionDeniedError:
             return None
 

@@ -12,7 +12,8 @@ from velocity._core.errors import (
     NotFoundError,
     UnavailableError,
 )
-from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.full_disk import is_disk_full
+from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.outbox import Outbox
 
@@ -25,7 +26,7 @@ GC_INTERVAL = 1.0  # seconds between two garbage collections of clock records
 
 
 class Sender:
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: ManagedNode) -> None:
         self._node, self._outbox = node, Outbox(node.state.merger)
         self._stopping = threading.Event()
         self._last_gc = 0.0
@@ -49,7 +50,10 @@ class Sender:
                     self._outbox = Outbox(self._node.state.merger)
         except DatabaseClosedError:
             pass  # the node has stopped and reports the reason itself
-        except Exception:
+        except Exception as error:
+            if is_disk_full(error):
+                self._node.fail(error)  # a new sender starts when it resumes
+                return
             logger.exception(
                 "node %s has stopped replicating its writes to eventual collections because of "
                 "an error. Restart the node to send them",

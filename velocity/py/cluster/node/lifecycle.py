@@ -1,0 +1,192 @@
+"""How a node stops: for a full disk until there is space again, and on request after a handover.
+
+A node whose disk is full stops like a failed one, and is dead to its peers. It resumes with a new
+Raft instance that starts from the stored log and state, as after a crash.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from velocity._core.errors import DatabaseClosedError, StorageError
+from velocity._core.waiting import steady_clock
+from velocity.py.backends.embedded import engine_of
+from velocity.py.cluster.node.full_disk import discard_snapshots, is_disk_full, reload_state
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.proposals import ProposalQueue
+from velocity.py.cluster.node.readers import ReadQueue
+from velocity.py.cluster.raft.log import RaftLog
+
+logger = logging.getLogger("velocity")
+
+HANDOVER_POLL = 0.005  # seconds
+# Seconds between two checks for space. The interval doubles if the disk fills again within RELAPSE
+# seconds, as it does when a snapshot is larger than the free space.
+SPACE_POLL, SPACE_POLL_MAX, RELAPSE = 0.5, 8.0, 60.0
+
+
+class ManagedNode(Node):
+    """A node that hands over before it closes, and that outlasts a full disk.
+
+    `failure` is set and `on_failure` is called after either kind of error. `fatal` tells which.
+    """
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self.fatal = False  # the node has stopped for good
+        self.on_resume: Callable[[], object] = int
+        self.closing = threading.Event()
+        self._resuming = threading.Lock()
+        self._space_poll, self._resumed_at = SPACE_POLL, -math.inf
+        super().__init__(*args, **kwargs)
+
+    def _start(self, cluster: Any, log: RaftLog, *args: Any) -> None:
+        self._restart = partial(self._start_again, cluster, *args)
+        super()._start(cluster, log, *args)
+
+    # --- closing ---
+
+    def prepare_to_close(self) -> None:
+        """Stop resuming, and transfer the leadership. The peers must still be connected."""
+        self.closing.set()
+        with self._resuming:
+            successor = self._successor()
+        if successor is None:
+            return
+        deadline = steady_clock() + self._consensus.timing.election_timeout
+        while steady_clock() < deadline and not self.transport.error_for(successor):
+            if self._stopped is not None or self.leader not in (None, self.name):
+                return
+            if self.leader == self.name:
+                self.request_change("lead", successor, {})
+            time.sleep(HANDOVER_POLL)
+
+    def _successor(self) -> str | None:
+        """Return the connected healthy voter with the longest log, if this node is the leader."""
+        consensus = self._consensus
+        if self._stopped is not None or self.leader != self.name:
+            return None
+        able = [
+            name
+            for name in self.members.voters
+            if name != self.name
+            and not self.transport.error_for(name)
+            and consensus.membership._is_fit(name)
+        ]
+        heard = consensus.membership.last_heard
+        return max(able, key=lambda n: (consensus.match_index(n), heard.get(n, 0)), default=None)
+
+    def close(self) -> None:
+        self.closing.set()
+        with self._resuming:
+            pass  # wait for a restart that has begun
+        try:
+            super().close()
+        except StorageError as error:
+            for part in (self.state.eventual, self.state.replica, self._log_store):
+                with suppress(StorageError):
+                    part.close()
+            if not self._is_temporary(error):  # else the next start replays more of the log
+                raise
+
+    # --- while the node is stopped ---
+
+    def accept_peer(self, hello: dict[str, Any]) -> Any:
+        self._check_reachable()
+        return super().accept_peer(hello)
+
+    def receive(self, peer: str, message: dict[str, Any]) -> None:
+        self._check_reachable()
+        super().receive(peer, message)
+
+    def _check_reachable(self) -> None:
+        """Close a peer's connection. The next Raft instance needs a new handshake."""
+        if self.failure:
+            raise ConnectionAbortedError(self.failure)
+
+    def check_serving(self) -> None:
+        if self.failure:
+            raise self.unavailable("not-applied")
+        super().check_serving()
+
+    # --- errors ---
+
+    def fail(self, error: Exception) -> None:
+        """Stop the node after an error on a thread that is not its own."""
+        with self._drive_lock:
+            if self._stopped is None:
+                self._on_error(error)
+
+    def _on_error(self, error: Exception) -> None:
+        if not self._is_temporary(error):
+            self.fatal = True
+            super()._on_error(error)
+        elif not self.failure:
+            self.failure = f"node {self.name!r} is suspended until its disk has free space: {error}"
+            logger.error("%s", self.failure)
+            self._stop(self.failure)
+
+    def _is_temporary(self, error: Exception) -> bool:
+        """A sync can also fail for lack of space, but then written data may be lost."""
+        return is_disk_full(error) and not self.fatal and not self._problems("log")
+
+    def _problems(self, check: str) -> list[str]:
+        """Return the failures of one health check in the node's open engines."""
+        results = []
+        for db in (self._log_store._db, self.state.replica.db, self.state.eventual):
+            with suppress(DatabaseClosedError):
+                results.append(engine_of(db).health()[check])
+        return [each for each in results if each != "ok"]
+
+    # --- resuming, on the helper thread of the stopped Raft instance ---
+
+    def _run_helper(self) -> None:
+        super()._run_helper()
+        if self.failure and not self.fatal:
+            self._join_threads()
+            self._wait_for_space()
+
+    def _wait_for_space(self) -> None:
+        relapsed = steady_clock() < self._resumed_at + RELAPSE
+        self._space_poll = min(2 * self._space_poll, SPACE_POLL_MAX) if relapsed else SPACE_POLL
+        while not self.fatal:
+            try:
+                discard_snapshots(self.state)
+                if self.closing.wait(self._space_poll) or self._try_to_resume():
+                    return
+            except Exception as error:
+                self._on_error(error)
+        self.on_failure()
+
+    def _try_to_resume(self) -> bool:
+        if failed := self._problems("log"):
+            raise StorageError(failed[0])
+        with self._resuming:
+            if self.closing.is_set() or self._problems("disk"):
+                return False
+            self._resumed_at = steady_clock()
+            self._restart()
+        logger.warning("node %s has resumed: its disk has free space again", self.name)
+        return True
+
+    def _start_again(self, cluster: Any, *args: Any) -> None:
+        self._consensus.step_down()  # a late request to it must not append to the log
+        self._log_store.sync()
+        reload_state(self.state)
+        self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
+        self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
+        self._inbox.clear()
+        self._known_members, self._threads = None, [threading.current_thread()]
+        super()._start(cluster, RaftLog(self._log_store), *args)
+
+    def _start_threads(self, helper: Callable[[], None]) -> None:
+        resumes, self.failure, self._stopped = self.failure, None, None
+        if resumes:
+            self.on_resume()
+        super()._start_threads(helper)
