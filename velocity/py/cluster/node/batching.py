@@ -65,8 +65,8 @@ class RequestBatcher:
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
-        call = Call(payload, connection, request, self._deadline(connection))
-        self._node.submit(self._node.writes, call)
+        write = Call(payload, connection, request, self._deadline(connection))
+        self._node.submit(self._node.writes, write)
         return True
 
     def _deadline(self, connection: ClientConnection) -> float:
