@@ -19,7 +19,7 @@ import velocity  # noqa: E402
 from support.cluster.clusters import Cluster, free_ports  # noqa: E402
 from support.cluster.nodes import Nodes  # noqa: E402
 from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+from support.waiting import DEADLINE, accept, eventually  # noqa: E402
 from velocity import StorageError, UnavailableError  # noqa: E402
 from velocity._core import engine  # noqa: E402
 from velocity.py.cli.web.server import PageServer  # noqa: E402
@@ -36,7 +36,9 @@ LARGE = {"data": "x" * (2 << 20)}  # more than a log has preallocated
 
 def probe(port, path):
     """Return "ok", the reason of a failed probe, or None if nothing listens."""
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, DEADLINE)) as connection:
+    with contextlib.closing(
+        http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)
+    ) as connection:
         try:
             connection.request("GET", path)
         except ConnectionRefusedError:
@@ -192,14 +194,13 @@ def test_a_joining_node_is_live_and_stops_on_a_signal(tmp_path):
         arguments += ["--http", f"127.0.0.1:{port}"]
         process = Program([sys.executable, "-m", "velocity", *arguments], stdout=subprocess.DEVNULL)
         try:
-            silent.settimeout(DEADLINE)
-            with silent.accept()[0]:
+            with accept(silent):
                 assert (probe(port, "/livez"), probe(port, "/readyz")) == ("ok", "starting")
                 process.terminate()
                 assert process.wait(DEADLINE) == 0
         finally:
             process.kill()
-            process.wait()
+            process.wait(DEADLINE)
 
 
 def test_a_node_that_its_peers_reject_is_not_healthy(tmp_path):

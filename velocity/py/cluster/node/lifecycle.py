@@ -39,12 +39,17 @@ class ManagedNode(Node):
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self.fatal = False  # the node has stopped for good
+        self._suspension: str | None = None  # the last `failure` that a full disk caused
         self.on_resume: Callable[[], object] = int
         self.closing = threading.Event()
         self._resuming = threading.Lock()
         self._space_poll, self._resumed_at = SPACE_POLL, -math.inf
         super().__init__(*args, **kwargs)
+
+    @property
+    def fatal(self) -> bool:
+        """Whether the node has stopped for good."""
+        return self.failure not in (None, self._suspension)
 
     def _start(self, cluster: Any, log: RaftLog, *args: Any) -> None:
         self._restart = partial(self._start_again, cluster, *args)
@@ -101,9 +106,9 @@ class ManagedNode(Node):
         self._check_reachable()
         return super().accept_peer(hello)
 
-    def receive(self, peer: str, message: dict[str, Any]) -> None:
+    def receive(self, *args: Any) -> None:
         self._check_reachable()
-        super().receive(peer, message)
+        super().receive(*args)
 
     def _check_reachable(self) -> None:
         """Close a peer's connection. The next Raft instance needs a new handshake."""
@@ -117,7 +122,7 @@ class ManagedNode(Node):
 
     # --- errors ---
 
-    def fail(self, error: Exception) -> None:
+    def report_error(self, error: Exception) -> None:
         """Stop the node after an error on a thread that is not its own."""
         with self._drive_lock:
             if self._stopped is None:
@@ -125,10 +130,11 @@ class ManagedNode(Node):
 
     def _on_error(self, error: Exception) -> None:
         if not self._is_temporary(error):
-            self.fatal = True
             super()._on_error(error)
         elif not self.failure:
-            self.failure = f"node {self.name!r} is suspended until its disk has free space: {error}"
+            self._suspension = self.failure = (
+                f"node {self.name!r} is suspended until its disk has free space: {error}"
+            )
             logger.error("%s", self.failure)
             self._stop(self.failure)
 

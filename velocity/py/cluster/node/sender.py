@@ -52,7 +52,7 @@ class Sender:
             pass  # the node has stopped and reports the reason itself
         except Exception as error:
             if is_disk_full(error):
-                self._node.fail(error)  # a new sender starts when it resumes
+                self._node.report_error(error)  # a new sender starts when it resumes
                 return
             logger.exception(
                 "node %s has stopped replicating its writes to eventual collections because of "
