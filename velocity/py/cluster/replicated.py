@@ -202,7 +202,8 @@ class ReplicatedBackend(RpcBackend):
         weak = str(kwargs.get("consistency")) in WEAK
         lag = self.node.lag() if weak else 0.0
         if weak:
-            self.node.check_serving()
+            if self.node.divergence or not (self.node.left or self.node.failure):
+                self.node.check_serving()  # a replica that is only stale can still be read
         else:
             key = None
             if collection is not None and method.name in BY_ID and args:
