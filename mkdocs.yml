@@ -113,7 +113,12 @@ nav:
       - operations/backup.md
       - operations/monitoring.md
       - operations/server.md
-      - operations/clustering.md
+      - Clusters:
+          - operations/clustering.md
+          - operations/cluster-deployment.md
+          - operations/kubernetes.md
+          - operations/cluster-maintenance.md
+          - operations/cluster-recovery.md
       - operations/security.md
       - operations/upgrading.md
       - operations/performance.md

@@ -8,7 +8,7 @@ from dataclasses import fields
 import pytest
 
 from support.manual import PAGES, ROOT, read_page
-from velocity import Config
+from velocity import ClusterConfig, Config
 from velocity.py.language.operators import _OPERATORS
 
 LINK = re.compile(r"\]\(([^)#:]+)(?:#[^)]*)?\)")
@@ -28,7 +28,7 @@ def test_every_page_is_in_the_navigation():
 
 def test_every_setting_is_documented():
     table = read_page("docs/reference/configuration.md")
-    for setting in fields(Config):
+    for setting in (*fields(Config), *fields(ClusterConfig)):
         assert re.search(rf"^\|.*`{setting.name}`.*\|", table, re.MULTILINE), setting.name
 
 
