@@ -195,8 +195,17 @@ def test_update_where_finishes_while_other_nodes_keep_writing_its_matches(handle
     assert handles[0]["j7"] == {"n": 3, "beats": sum(beats)}
 
 
-def test_write_by_filter_includes_a_match_that_arrives_during_its_evaluation(cluster, handles):
-    handles[0].put("early", WAITING)
+@pytest.mark.parametrize(
+    "sees_it",
+    [
+        lambda c: c.update_where(WAITING, RUN) == 2,
+        lambda c: c.find_one_and_update(WAITING, [RUN], sort="-_id").id == "late",
+        lambda c: c.find_one_and_delete({"state": re.compile("wait")}, sort="-_id").id == "late",
+    ],
+    ids=["update_where", "claim with a pipeline", "claim with a pattern"],
+)
+def test_write_includes_a_match_that_arrives_during_its_evaluation(cluster, handles, sees_it):
+    handles[0].put_many([("early", WAITING), ("zero", {"state": "done"})])
     proposer = cluster.nodes["n1"]._backend.replicated.writer.proposer
     encode, late = proposer.encode_ops, ["late"]
 
@@ -207,7 +216,7 @@ def test_write_by_filter_includes_a_match_that_arrives_during_its_evaluation(clu
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(proposer, "encode_ops", encode_slowly)
-        assert handles[0].update_where(WAITING, RUN) == 2
+        assert sees_it(handles[0])
 
 
 def test_effects_may_be_larger_than_an_entry(cluster, handles):

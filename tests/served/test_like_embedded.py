@@ -167,12 +167,12 @@ def test_handle_collected_by_a_server_thread_releases_the_directory(owner, tmp_p
         owner.do("db.close()")
         heir.do("""
 import gc
-from velocity.py.server import serving
+from velocity.py.server import guard
 gc.disable()
 db["c"].put("b", {})
 del db
-execute = serving.answer
-serving.answer = lambda *call: (gc.collect(), execute(*call))[1]
+execute = guard.answer
+guard.answer = lambda *call: (gc.collect(), execute(*call))[1]
 """)
         with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
             eventually(lambda: db.owner == os.getpid())

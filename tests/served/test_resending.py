@@ -27,8 +27,8 @@ from velocity.py.wire.values import encoded
 # Makes the owner kill itself before or after it executes the first call that contains `word`.
 DIE = """
 import os, signal
-from velocity.py.server import serving
-execute = serving.answer
+from velocity.py.server import guard
+execute = guard.answer
 def answer(db, payload, session):
     if {word!r} in payload and not {after}:
         os.kill(os.getpid(), signal.SIGKILL)
@@ -36,7 +36,7 @@ def answer(db, payload, session):
     if {word!r} in payload:
         os.kill(os.getpid(), signal.SIGKILL)
     return reply
-serving.answer = answer
+guard.answer = answer
 """
 MERGE = {"$merge": {"into": "c", "whenMatched": [{"$set": {"n": {"$add": ["$n", 1]}}}]}}
 # By a word in its request: a call, and a check that it was applied exactly once.

@@ -30,17 +30,17 @@ def choose(
     first = collection.any_matches(filter, order, 2)
     if not first:
         return None
-    best = _key(first[0], order)
-    if len(first) == 1 or _key(first[1], order) != best:
+    best = key_of(first[0], order)
+    if len(first) == 1 or key_of(first[1], order) != best:
         return first[0]
     for id in candidates:
         document = _if_matching(collection, id, filter)
-        if document is not None and _key(document, order) == best:
+        if document is not None and key_of(document, order) == best:
             return document
     found = collection.any_matches(filter, order, TIES_MAX + 1)
-    if len(found) > TIES_MAX and _key(found[-1], order) == best:
+    if len(found) > TIES_MAX and key_of(found[-1], order) == best:
         raise ConflictError("concurrent calls have claimed all candidates")
-    tied = takewhile(lambda each: _key(each, order) == best, found)
+    tied = takewhile(lambda each: key_of(each, order) == best, found)
     return min(tied, key=lambda each: each.id)
 
 
@@ -54,7 +54,20 @@ def _if_matching(
     return document if matches else None
 
 
-def _key(document: Document, order: Sort) -> bytes:
+def ahead_of(
+    collection: ReplicaCollection, filter: Mapping[str, Any], order: Sort, key: bytes
+) -> list[Document]:
+    """Return the matches whose sort key is better than `key`."""
+    limit = 1
+    while True:
+        found = collection.any_matches(filter, order, limit)
+        if len(found) < limit or key_of(found[-1], order) >= key:
+            return [each for each in found if key_of(each, order) < key]
+        limit *= 8
+
+
+def key_of(document: Document, order: Sort) -> bytes:
+    """Return the sort key of a document."""
     roots = (path.partition(".")[0] for path, _ in order)
     fields = {name: document[name] for name in roots if name in document}
     return sort_key({**fields, ID: document.id}, order)

@@ -17,7 +17,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.backends.direct import DirectCollection
-from velocity.py.cluster.state.claims import choose
+from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.language.arguments import Sort
@@ -30,6 +30,8 @@ CLAIM, EFFECTS, PART, PAUSE = "_claim", "_effects", "_part", "_pause"
 PART_TTL = 3600  # seconds until the parts of an abandoned write expire
 
 Named = list[Any]  # the name and the number of a collection
+# A collection, a closed filter, a sort, and a key. With a sort, only matches before that key count.
+Search = tuple[Named, Mapping[str, Any], Sort, bytes]
 
 
 class Pause(NamedTuple):
@@ -98,7 +100,7 @@ class Operations:
         self._meta.put(id, {"bytes": data}, ttl=PART_TTL)
 
     def _effects(
-        self, since: int, searches: list[tuple[Named, Any]], parts: list[str], rest: bytes
+        self, since: int, searches: list[Search], parts: list[str], rest: bytes
     ) -> list[int]:
         """Apply the conditions and writes of an evaluated call as one batch.
 
@@ -107,8 +109,8 @@ class Operations:
         """
         cleanup: list[Op] = [("delete", self._meta, id, None, None, None) for id in parts]
         try:
-            for named, filter in searches:
-                self._check_search(self._collection(named), filter, since)
+            for search in searches:
+                self._check_search(search, since)
             stored = [each["bytes"] for each in self._meta.get_many(parts) if each is not None]
             if len(stored) < len(parts):
                 raise ConflictError("the first parts of the write have expired")
@@ -118,9 +120,14 @@ class Operations:
             self._db._backend.apply(cleanup)
             raise
 
-    def _check_search(self, collection: ReplicaCollection, filter: Any, since: int) -> None:
+    def _check_search(self, search: Search, since: int) -> None:
+        named, filter, order, key = search
+        collection = self._collection(named)
+        if order:
+            found = ahead_of(collection, filter, order, key)
+        else:
+            found = collection.any_matches(filter, (), None)
         now = applied_time()  # before `since` if the cluster's clock has stepped back
-        found = collection.any_matches(filter, (), None)
         if now < since or any(since < each._stamp <= now for each in found):
             raise ConflictError(f"collection {collection.name!r} was modified concurrently")
 

@@ -20,13 +20,15 @@ from velocity.py.api.methods import METHODS, Call, Method
 from velocity.py.client.rpc import RpcBackend
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import closed_part, is_closed_filter, is_closed_update
-from velocity.py.cluster.state.operations import Named
+from velocity.py.cluster.state.operations import Search
 from velocity.py.cluster.state.replica import APPLIED
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
+from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.server.dispatch import WireCall, execute
 from velocity.py.server.session import Session, handle_of
@@ -53,7 +55,7 @@ class Evaluation(RpcBackend):
         self.default = proposer.config.default
         self.guards_searches = False
         self._since: int | None = None  # the replica's time when the current attempt began
-        self._searches: list[tuple[Named, Any]] = []
+        self._searches: list[Search] = []
         self._applied = False
 
     @property
@@ -123,8 +125,11 @@ class Evaluation(RpcBackend):
         limit: int | None = None,
     ) -> list[Document]:
         found = super().find(collection, filter, sort, skip, limit)
-        if self.guards_searches and len(found) != limit:  # otherwise a new match changes nothing
-            self._searches.append((named(collection), closed_part(filter)))
+        if found and (order := sort_of(sort)):  # a claim, which needs the best match
+            key = key_of(found[0], order)
+            self._searches.append((named(collection), closed_part(filter), order, key))
+        elif self.guards_searches and len(found) != limit:  # otherwise a new match changes nothing
+            self._searches.append((named(collection), closed_part(filter), (), b""))
         return found
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
@@ -148,7 +153,11 @@ class Evaluation(RpcBackend):
             return proposer.propose_effects(encoded, since, self._searches, written, holder)
         if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded
             raise NeedsUpgradeError
-        listed = [[kind, named(collection), *rest] for kind, collection, *rest in ops]
+        # Release 0.1.0 lacks these kinds. With the plain ones, a removed document is a conflict.
+        listed = [
+            [kind.removesuffix("_if_present"), named(collection), *rest]
+            for kind, collection, *rest in ops
+        ]
         try:
             message = proposer.encoder(METHODS["commit"], None)((listed,), {})
         except SchemaError:  # too large for one entry

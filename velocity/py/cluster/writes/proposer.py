@@ -13,7 +13,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.node import CALL_MAX, Node
-from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, Named
+from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, Named, Search
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.server.deadline import bounded
@@ -89,7 +89,7 @@ class Proposer:
         self,
         ops: bytes,
         since: int,
-        searches: list[tuple[Named, Any]],
+        searches: list[Search],
         written: Iterable[str],
         holder: str | None,
     ) -> list[int]:
