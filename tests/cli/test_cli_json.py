@@ -28,6 +28,7 @@ PRINTING = {
     "restore": (["restore", "-d", "DIR/new", "DIR/saved.vdb"], {"documents": 3}),
     "repair": (["repair", "DIR/data", "DIR/new"], {"ok": True, "documents": 3, "lost": []}),
     "import": (["import", "DIR/lines"], {"documents": 1, "dry_run": False, "notes": []}),
+    "token": (["token", "read-only"], {}),
     "bench": (["bench", "--documents", "50"], {}),
     "simulate": (["simulate", "--steps", "200"], {"schedules": 1, "broken": 0}),
     "demo": (["demo", "--jobs", "200"], {"ok": True, "jobs": 200}),

@@ -29,10 +29,10 @@ DIE = """
 import os, signal
 from velocity.py.server import guard
 execute = guard.answer
-def answer(db, payload, session):
+def answer(db, payload, *rest):
     if {word!r} in payload and not {after}:
         os.kill(os.getpid(), signal.SIGKILL)
-    reply = execute(db, payload, session)
+    reply = execute(db, payload, *rest)
     if {word!r} in payload:
         os.kill(os.getpid(), signal.SIGKILL)
     return reply

@@ -152,8 +152,12 @@ class _Feed:
         self.db, self._collection = tip.db, collection
         self._filter = None if filter is None else collection._filter(filter)
         frame = history.seek(tip, sequence)
-        self._changes = ChangeReader(collection, frame, stamped=True)
-        self._marker_reader = history.markers(tip, frame)
+        try:
+            self._changes = ChangeReader(collection, frame, stamped=True)
+            self._marker_reader = history.markers(tip, frame)
+        except HistoryLostError:  # a compaction has just ended
+            history.seek(tip, sequence)  # reports the floor as a sequence number, not as a frame
+            raise
         self._markers: dict[int, Marker] = {}  # by frame
         self.pending: list[tuple[Any, ...]] = []  # changes that are read but not yet numbered
         self.last: Position = 0, 0  # of the change before those
