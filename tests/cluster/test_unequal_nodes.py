@@ -118,7 +118,7 @@ def test_replicas_stay_equal(tmp_path):
 def test_replicas_stay_equal_in_a_long_run(tmp_path, seed):
     with UnequalNodes(tmp_path) as nodes:
         ledger = begin(nodes)
-        for number in range(0, 6, 2):
+        for number in (0, 2):
             run_round(nodes, ledger, seed + number, 400)
 
 

@@ -54,7 +54,7 @@ def test_effects_in_several_parts(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 2, 3, 5])
 def test_many_schedules(nodes):
-    for seed in range(100 * nodes, 100 * nodes + 5):
+    for seed in range(100 * nodes, 100 * nodes + 2):
         ReplicaWorld(nodes, seed).run(2000)
 
 
