@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo test test-all conformance handles crash debug asan tsan freethreaded fuzz soak replacing simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo test test-all conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -110,6 +110,27 @@ soak: build $(VENV)/.test
 # Kills and replaces cluster nodes for ten minutes. Requires Go. See docs/internals/testing.md.
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
+
+# The slow cluster tests, including the procedures of the operator's guide.
+procedures: build $(VENV)/.test
+	$(PYTEST) tests/cluster tests/procedures -m slow $(ARGS)
+
+# Upgrades a cluster from release 0.1.0 under load. Requires the git history.
+OLD_COMMIT := da95c57
+OLD := build/release-0.1.0
+upgrade: build $(VENV)/.test $(OLD)/.built
+	VELOCITY_OLD_PYTHON=$(CURDIR)/$(OLD)/.venv/bin/python \
+		$(PYTEST) tests/procedures/test_rolling_upgrade.py $(ARGS)
+
+# A debug build, because it compiles faster.
+$(OLD)/.built:
+	rm -rf $(OLD) && mkdir -p $(OLD)
+	git archive -o $(OLD)/source.tar $(OLD_COMMIT)
+	tar -xf $(OLD)/source.tar -C $(OLD)
+	$(PYTHON) -m venv $(OLD)/.venv
+	@echo "Compiling release 0.1.0; this takes a few minutes."
+	@$(call quietly,VELOCITY_DEBUG=1 $(OLD)/.venv/bin/python -m pip install "./$(OLD)[cluster]")
+	@touch $@
 
 # Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/replication.md.
 SCHEDULES ?= 100000

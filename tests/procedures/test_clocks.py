@@ -1,0 +1,64 @@
+"""A node with a wrong clock neither releases locks nor shifts the cluster's time."""
+
+from __future__ import annotations
+
+import sys
+from datetime import datetime, timedelta, timezone
+
+import pytest
+
+pytest.importorskip("pysyncobj")
+
+import velocity  # noqa: E402
+from support.cluster.deployment import Deployment, retried  # noqa: E402
+from support.waiting import after_expiry, eventually  # noqa: E402
+
+pytestmark = pytest.mark.slow
+
+DAY = 86400
+TOLERANCE = timedelta(seconds=1)  # by which clocks that agree may differ
+
+
+def shift_clock(nodes, name, seconds):
+    print(seconds, file=nodes.processes[name].stdin, flush=True)
+    assert nodes.processes[name].stdout.readline() == f"{seconds}\n"
+
+
+def check_locks(nodes, name):
+    """On this node, the long lock is still held, and a short one expires at the right time."""
+    with nodes.connect(name) as db:
+        locks = db["locks"]
+        with pytest.raises(velocity.DuplicateKeyError):
+            retried(lambda: locks.insert("long", {"holder": "B"}))
+        began = datetime.now(timezone.utc)
+        retried(lambda: locks.put("short", {}, ttl=1))
+        latest = datetime.now(timezone.utc) + timedelta(seconds=1) + TOLERANCE
+        eventually(lambda: locks.get("short") is None, every=0.05)
+        assert datetime.now(timezone.utc) >= began + timedelta(seconds=1)
+        assert after_expiry(latest, lambda: locks["long"])["holder"] == "A"
+
+        retried(lambda: locks.put("new", {}, ttl=3600))
+        taken = locks["new"].expires - timedelta(seconds=3600)
+        assert began <= taken <= datetime.now(timezone.utc) + TOLERANCE
+
+
+@pytest.mark.parametrize("error", [DAY, -DAY], ids=["ahead", "behind"])
+@pytest.mark.parametrize("role", ["follower", "leader"])
+def test_one_wrong_clock_changes_no_expiry(tmp_path, role, error):
+    with Deployment(tmp_path) as nodes:
+        nodes.start(program=(sys.executable, "-m", "support.cluster.wrong_clock"))
+        with nodes.connect() as db:
+            locks = db.create_collection("locks", consistency="strong")
+            locks.put("long", {"holder": "A"}, ttl=3600)
+        nodes.wait_until_replicas_agree()
+        wrong = nodes.leader() if role == "leader" else nodes.followers()[0]
+        for seconds in error, 0:
+            shift_clock(nodes, wrong, seconds)
+            with nodes.connect(wrong) as db:  # a local collection shows the node's own clock
+                local = db.create_collection(f"local{seconds}")
+                local.put("a", {})
+                ahead = local["a"].modified - datetime.now(timezone.utc)
+                assert round(ahead.total_seconds() / DAY) == seconds / DAY
+            for name in wrong, min(nodes.addresses.keys() - {wrong}):
+                check_locks(nodes, name)
+        nodes.wait_until_replicas_agree()
