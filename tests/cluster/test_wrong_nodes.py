@@ -69,14 +69,18 @@ def test_join_address_of_another_cluster_is_rejected(tmp_path):
             pass
 
 
-def test_node_that_lost_its_directory_is_rejected(tmp_path):
+def test_node_that_lost_its_directory_cannot_rejoin_without_a_majority(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong").put("a", {})
         cluster.agree()
         cluster.stop("n2")
         peers = {"n1": cluster.addresses["n1"]}
         with start(tmp_path / "new", "n2", cluster.addresses["n2"], peers=peers) as lost:
-            wait_for(lost, "n1: node 'n2' no longer has the data directory with the writes")
+            waiting = "waiting for a majority of the other voters to add it"
+            eventually(lambda: waiting in lost.health().checks["cluster"])
+            assert not lost.health().ok
+            with pytest.raises(velocity.UnavailableError, match=waiting):
+                lost.list_collections()
         back = cluster.start("n2")
         assert back["jobs"]["a"].version == 1
 

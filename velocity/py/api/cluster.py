@@ -61,7 +61,7 @@ class Cluster:
         """Remove a node permanently, whether or not it is running.
 
         Args:
-            node_id: The id of the node. It cannot be reused.
+            node_id: The id of the node. Only a node with an empty data directory can reuse it.
 
         Raises:
             NotFoundError: The node is not a member of the cluster.

@@ -10,6 +10,7 @@ from velocity._core.errors import ConfigError, NotFoundError, QueryError, Unavai
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster import replicas
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.config.cluster import checked_name
 from velocity.py.server.deadline import bounded
@@ -30,6 +31,7 @@ class ClusterAdmin:
             "check": self.check,
             "resync": self.resync,
             "number": lambda: node.replica.members.cluster,  # the cluster ID
+            "identify": lambda: [node.name, node.members.cluster],
         }
 
     def __call__(self, operation: str, *args: Any) -> Any:
@@ -46,7 +48,10 @@ class ClusterAdmin:
         return [vars(member) for member in found]
 
     def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
-        """Add a node as a learner, and return the addresses of all members."""
+        """Add a node as a learner, and return the addresses of all members.
+
+        A node with a new directory takes the place of a silent or removed one with its name.
+        """
         address = info["address"]
         address_of(address)
         if "speaks" in info:  # absent if the node has not started yet
@@ -56,10 +61,34 @@ class ClusterAdmin:
                 raise ConfigError(str(rejection)) from None
         checked_name(name)
         self._node.read_barrier(self._timeout)
-        self._check(name, address)
-        self._node.change_membership("add", name, info, self._timeout)
-        self._check(name, address)  # a concurrent request may have taken the name or address
+        members, directory = self._node.replica.members, info.get("directory")
+        known = members.directory_of(name)
+        if directory is not None and (name in members.left or known not in (None, directory)):
+            self._check_replaceable(name, address)
+            self._node.change_membership("replace", name, info, self._timeout)
+        elif directory is None or known is None:
+            self._check(name, address)
+            self._node.change_membership("add", name, info, self._timeout)
+            self._check(name, address)  # a concurrent request may have taken the name or address
         return {member["node_id"]: member["address"] for member in self.members()}
+
+    def _check_replaceable(self, name: str, address: str) -> None:
+        """Wait until the member `name` has fallen silent. Raises ConfigError if it is running."""
+        node, began = self._node, steady_clock()
+        while name in node.members.all and (name == node.name or node.peers.may_be_running(name)):
+            if name == node.name or steady_clock() > began + SUSPECT_AFTER:
+                current = next(each for each in self.members() if each["node_id"] == name)
+                raise _taken(name, address, current)
+            node.pause()
+        for member in self.members():
+            other = member["node_id"]
+            if other != name and member["address"] == address and member["state"] == "alive":
+                raise _taken(name, address, member)
+            if other != name and member["state"] != "left" and replicas.is_old(node, other):
+                raise ConfigError(
+                    f"node {name!r} cannot join again with a new data directory while node "
+                    f"{other!r} runs an older release. Upgrade that node, or choose a new node id"
+                )
 
     def _check(self, name: str, address: str) -> None:
         """Raise ConfigError if the name or address is taken.
@@ -69,16 +98,12 @@ class ClusterAdmin:
         """
         if name in self._node.replica.members.left:
             raise ConfigError(
-                f"node {name!r} has left the cluster, and node ids cannot be reused. Choose a new "
-                "node id"
+                f"node {name!r} has left the cluster. Start it with a join address and an empty "
+                "data directory, or choose a new node id"
             )
         for member in self.members():
             if (member["node_id"] == name) != (member["address"] == address):
-                raise ConfigError(
-                    f"cannot add node {name!r} at {address}: node {member['node_id']!r} is "
-                    f"already a member at {member['address']}. Each node must have its own id and "
-                    "address"
-                )
+                raise _taken(name, address, member)
 
     def remove(self, name: str) -> None:
         self._node.read_barrier(self._timeout)
@@ -141,6 +166,13 @@ class ClusterAdmin:
         if type(ticket) is not int or not 0 <= ticket < 1 << 63:
             raise QueryError(f"a resync ticket must be a 63-bit integer, got {ticket!r:.80}")
         return replicas.resync(self._node, name, ticket, bounded(self._timeout))
+
+
+def _taken(name: str, address: str, member: dict[str, Any]) -> ConfigError:
+    return ConfigError(
+        f"cannot add node {name!r} at {address}: node {member['node_id']!r} is already a member at "
+        f"{member['address']}. Each node must have its own id and address"
+    )
 
 
 def _check_member(name: str, members: tuple[str, ...]) -> None:

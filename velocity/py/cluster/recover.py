@@ -10,10 +10,11 @@ from __future__ import annotations
 import os
 import secrets
 from contextlib import closing
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from velocity._core.errors import ConfigError, DatabaseLockedError
 from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.cluster.node.log_store import RECOVERED, EngineLogStore
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.replay import open_stopped, replay
@@ -43,6 +44,7 @@ def recover(directory: str) -> Recovery:
         )
     with closing(_lock(directory)), open_stopped(directory) as (log, state):
         name, old = state.name, log.latest_members()[1]
+        store = cast(EngineLogStore, log.store)
         if not old.all:
             raise ConfigError(
                 f"{directory}: node {name!r} has not received any data from its cluster. Recover "
@@ -50,13 +52,14 @@ def recover(directory: str) -> Recovery:
             )
         members = Members(
             voters=(name,),
-            info={name: old.info.get(name, {})},
+            info={name: {**old.info.get(name, {}), "directory": store.number}},
             cluster=secrets.randbits(62) + 1,
             version=old.version,
         )
         entries = max(0, log.last_index - state.replica.applied[0])
         removed = sorted({*old.all, *state.members.all} - {name})
         _commit_all(log, state, members)
+        store.save(origin=RECOVERED, restored=False, seen={})
     return Recovery(name, members.cluster, entries, removed)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from typing import Any, TypeVar
 
@@ -20,6 +20,7 @@ _Settings = TypeVar("_Settings", "ClusterConfig", TLSConfig)
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", re.ASCII)
 METADATA_MAX = 16 << 10  # bytes
+ELECTION_TIMEOUT_MIN, ELECTION_TIMEOUT_MAX = 0.2, 60  # seconds
 
 
 @dataclass(frozen=True)
@@ -30,17 +31,22 @@ class ClusterConfig:
 
     Args:
         node_id: The id of this node: 1 to 63 ASCII letters, digits, `.`, `_` or `-`, starting with
-            a letter or digit. No other node may ever have used it.
+            a letter or digit. No other member may have it.
         listen: The address, `HOST:PORT`, on which this node serves peers and clients.
         peers: The addresses of the other initial members, by node id. All initial members must list
             the same nodes. Default: no peers.
-        join: The address of any member, for a node that joins an existing cluster. Default: `None`.
+        join: The addresses of one or more members, as a list or separated by commas. This node's
+            own may be among them. A node with `join` never creates a cluster. Default: `None`.
         metadata: Values that the other nodes see as `Member.metadata`, at most 16 KiB when encoded.
             Default: empty.
         tls: Certificates for mutual TLS, required on non-loopback addresses. The common name of a
             node's certificate must be its `node_id`. Default: `None`.
         insecure: Allow non-loopback addresses without encryption and authentication. Default:
             `False`.
+        advertise: The address at which the other nodes reach this one. Default: `None`, which means
+            `listen`.
+        election_timeout: The seconds without a leader after which an election may start, from 0.2
+            to 60. The other timeouts of Raft scale with it. Default: `None`, which means 0.6.
 
     Raises:
         ConfigError: A setting is invalid, or the `cluster` extra is not installed.
@@ -49,10 +55,12 @@ class ClusterConfig:
     node_id: str
     listen: str
     peers: Mapping[str, str] = field(default_factory=dict)
-    join: str | None = None
+    join: str | Sequence[str] | None = None
     metadata: Mapping[str, Any] = field(default_factory=dict)
     tls: TLSConfig | None = None
     insecure: bool = False
+    advertise: str | None = None
+    election_timeout: float | None = None
 
     def __post_init__(self) -> None:
         if importlib.util.find_spec("pysyncobj") is None:
@@ -65,17 +73,40 @@ class ClusterConfig:
             checked_name(name)
         if self.node_id in self.peers:
             raise ConfigError(f"cluster: peers must not include this node ({self.node_id!r})")
+        self._check_addresses()
+        self._check_metadata()
+        seconds = self.election_timeout
+        if seconds is not None and not (
+            type(seconds) in (int, float)
+            and ELECTION_TIMEOUT_MIN <= seconds <= ELECTION_TIMEOUT_MAX
+        ):
+            raise ConfigError(
+                f"cluster: election_timeout must be {ELECTION_TIMEOUT_MIN} to "
+                f"{ELECTION_TIMEOUT_MAX} seconds, got {seconds!r:.80}"
+            )
+
+    def _check_addresses(self) -> None:
+        if self.join is not None and not (self.join and isinstance(self.join, (str, list, tuple))):
+            raise ConfigError(
+                f"cluster: join must be an address or a list of addresses, got {self.join!r:.80}"
+            )
         addresses = [self.listen, *self.peers.values()]
-        for address in [*addresses, *([] if self.join is None else [self.join])]:
+        if self.address != self.listen:
+            addresses.append(self.address)
+        for address in [*addresses, *self.seeds]:
             address_of(address).require_tls(tls_setting(self.tls), self.insecure)
             if addresses.count(address) > 1:
                 raise ConfigError(f"cluster: two nodes have the same address {address!r}")
-        if self.join == self.listen:
+        if self.advertise is not None and address_of(self.advertise).is_wildcard:
+            raise ConfigError(
+                "cluster: advertise must be an address at which other nodes reach this one, got "
+                f"the wildcard address {self.advertise}"
+            )
+        if self.join is not None and not self.seeds:
             raise ConfigError(
                 f"cluster: join must be the address of another node, got this node's own "
-                f"({self.join}). Omit join to start a new cluster"
+                f"({self.address}). Omit join to start a new cluster"
             )
-        self._check_metadata()
 
     def _check_metadata(self) -> None:
         try:
@@ -86,6 +117,19 @@ class ClusterConfig:
             raise ConfigError(
                 f"cluster: metadata must be at most {METADATA_MAX:,} bytes encoded, got {size:,}"
             )
+
+    @property
+    def address(self) -> str:
+        """The address that this node gives to the others: `advertise`, or else `listen`."""
+        return self.listen if self.advertise is None else self.advertise
+
+    @property
+    def seeds(self) -> tuple[str, ...]:
+        """The addresses in `join`, without this node's own."""
+        found: list[str] = []
+        for each in [self.join] if isinstance(self.join, str) else self.join or ():
+            found += map(str.strip, each.split(",")) if isinstance(each, str) else [each]
+        return tuple(each for each in found if each not in (self.listen, self.address))
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -135,7 +179,7 @@ class Member:
 
     Attributes:
         node_id: The id of the node.
-        address: The address on which it listens.
+        address: The address at which the other nodes reach it.
         state: `"alive"`, `"suspect"`, `"dead"` or `"left"`.
         role: `"leader"`, `"voter"` or `"learner"`.
         metadata: The metadata from its `ClusterConfig`.

@@ -34,6 +34,14 @@ class Address(NamedTuple):
         except ValueError:  # a host name may resolve to another machine
             return False
 
+    @property
+    def is_wildcard(self) -> bool:
+        """Whether this address stands for all interfaces, such as 0.0.0.0."""
+        try:
+            return ipaddress.ip_address(self.host).is_unspecified
+        except ValueError:
+            return False
+
     def anchored(self) -> Address:
         """Return an equivalent address that does not depend on the working directory."""
         return self if self.path is None else self._replace(path=os.path.abspath(self.path))

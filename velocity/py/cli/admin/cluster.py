@@ -38,9 +38,25 @@ def add_commands(commands: Any) -> None:
         ["cluster members --connect 127.0.0.1:7001"],
     )
     actions = parser.add_commands("action", help="the action to run")
+    _add_init_action(actions)
     _add_membership_actions(actions)
     _add_repair_actions(actions)
     _add_certificate_actions(actions)
+
+
+def _add_init_action(actions: Any) -> None:
+    parser = add_command(
+        actions,
+        "init",
+        run_init,
+        "create a cluster in the data directory of its first node",
+        ["cluster init -d first --node-id n1"],
+        "Run it once. Then start every node, including this one, with 'velocity serve --join'.",
+    )
+    add_data_dir(parser, "data directory of the first node ($VELOCITY_DATA_DIR by default)")
+    parser.set_defaults(storage_mode=None)
+    parser.add_argument("--node-id", metavar="NAME", required=True, help="id of the first node")
+    add_json(parser)
 
 
 def _add_membership_actions(actions: Any) -> None:
@@ -72,7 +88,7 @@ def _add_membership_actions(actions: Any) -> None:
         run_remove,
         "remove a node permanently",
         ["cluster remove n4 --connect 127.0.0.1:7001"],
-        "The node does not have to be running. Its id cannot be reused.",
+        "The node does not have to be running. It can join again with an empty data directory.",
     )
     _add_node_connection(parser)
     parser.add_argument("name", help="id of the node to remove")
@@ -248,6 +264,19 @@ def run_resync(options: argparse.Namespace) -> int:
     with _connect_to_node(options) as db:
         db.cluster.resync(options.name)
     print_result(options, {"node_id": options.name}, f"node {options.name} has been rebuilt")
+    return 0
+
+
+def run_init(options: argparse.Namespace) -> int:
+    from velocity.py.cluster.create import create_cluster  # requires the cluster extra
+
+    path = data_dir(options)
+    create_cluster(path, options.node_id)
+    print_result(
+        options,
+        {"node_id": options.node_id},
+        f"{path}: node {options.node_id} is the only member of a new cluster",
+    )
     return 0
 
 

@@ -12,9 +12,7 @@ from velocity.py.config.tls import TLSConfig
 
 def add_node(parser: argparse.ArgumentParser) -> None:
     node = parser.add_argument_group("cluster node")
-    node.add_argument(
-        "--node-id", metavar="NAME", help="run as a cluster node with this id; ids cannot be reused"
-    )
+    node.add_argument("--node-id", metavar="NAME", help="run as a cluster node with this id")
     node.add_argument(
         "--peer",
         metavar="NAME=ADDRESS",
@@ -23,7 +21,21 @@ def add_node(parser: argparse.ArgumentParser) -> None:
         help="initial cluster member other than this node (repeatable)",
     )
     node.add_argument(
-        "--join", metavar="ADDRESS", help="join an existing cluster through this member"
+        "--join",
+        metavar="ADDRESS",
+        action="append",
+        help="join an existing cluster through this member (repeatable, or separated by commas)",
+    )
+    node.add_argument(
+        "--advertise",
+        metavar="ADDRESS",
+        help="address at which the other nodes reach this one (that of --listen by default)",
+    )
+    node.add_argument(
+        "--election-timeout",
+        metavar="SECONDS",
+        type=float,
+        help="time without a leader after which an election may start (0.6 by default)",
     )
     node.add_argument(
         "--metadata",
@@ -41,6 +53,8 @@ def apply_node_flags(
     if options.node_id is None and not settings.has_table("cluster"):
         if options.peer or options.join or options.metadata:
             raise InputError("--peer, --join and --metadata require --node-id")
+        if options.advertise is not None or options.election_timeout is not None:
+            raise InputError("--advertise and --election-timeout require --node-id")
         return
     listen = options.listen or [settings.get("cluster.listen")]
     if len(listen) != 1 or listen[0] is None:
@@ -49,7 +63,9 @@ def apply_node_flags(
         ("node_id", options.node_id, "--node-id"),
         ("listen", options.listen and listen[0], "--listen"),
         ("peers", _pairs("--peer", options.peer) or None, "--peer"),
-        ("join", options.join, "--join"),
+        ("join", options.join and ",".join(options.join), "--join"),
+        ("advertise", options.advertise, "--advertise"),
+        ("election_timeout", options.election_timeout, "--election-timeout"),
         ("metadata", _pairs("--metadata", options.metadata) or None, "--metadata"),
         ("insecure", options.insecure or None, "--insecure"),
         ("tls.ca", tls and tls.ca, "--tls-ca"),

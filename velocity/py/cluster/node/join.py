@@ -1,61 +1,160 @@
-"""Joining an existing cluster: a member adds the node, which then catches up."""
+"""Entering a cluster: a member adds the node, which then catches up.
+
+A node that finds out later that it has to join, or whose peers have moved, continues in the
+background.
+"""
 
 from __future__ import annotations
 
-from velocity._core.errors import ConfigError, QueryError, UnavailableError
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    QueryError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity._core.waiting import steady_clock
 from velocity.py.api.connect import connect
+from velocity.py.cluster.node.log_store import RECOVERED
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
+from velocity.py.wire.addresses import address_of
 
 PROBE_TIMEOUT = 0.5  # seconds
+LISTEN_TIME = 0.25  # seconds for which a new first node waits for members of an existing cluster
+SEARCH_INTERVAL = 0.5  # seconds between two attempts in the background
+REQUEST_TIMEOUT = 3.0  # seconds for a request to join that is made in the background
+JOIN_TIMEOUTS = 12  # a join is retried for this many times `timeout`
 # Seconds without progress until a join fails. Creating a snapshot can take long.
 STALL_TIMEOUT = 60.0
 
 
 def enter_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
-    """Join the cluster, or check the `join` address of a node that is already a member."""
-    if not node.joined:
-        join(node, cluster, timeout)
-    elif cluster.join is not None:
-        check_same_cluster(node, cluster, timeout)
+    """Join the cluster, or check the `join` addresses of a node that is already a member."""
+    must_join = bool(cluster.seeds) and node.identity.joining
+    if must_join:
+        _check_reachable(cluster)
+        _join(node, cluster, timeout)
+    elif node.identity.origin != RECOVERED:  # whose former peers may still be running
+        _check_same_cluster(node, cluster, timeout)
+    node.start_thread("search", partial(_search, node, cluster))
+    if must_join:
+        _catch_up(node, timeout)
+    else:
+        _await_peers(node, timeout)
 
 
-def join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
-    """Join the cluster and wait until the node has caught up. Raises UnavailableError."""
-    address = str(cluster.join)
-    try:
-        with connect(
-            address, tls=cluster.tls, timeout=timeout, insecure=cluster.insecure
-        ) as member:
-            node.add_addresses(member.cluster._ask("add", node.name, node.peers.info))
-    except UnavailableError as error:
-        node.joined = error.outcome == "unknown"
-        raise
-    node.joined = True
-    _catch_up(node, timeout)
+def _ask(cluster: ClusterConfig, address: str, timeout: float, *request: Any) -> Any:
+    with connect(address, tls=cluster.tls, timeout=timeout, insecure=cluster.insecure) as member:
+        return member.cluster._ask(*request)
 
 
-def check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
-    """Raise ConfigError if a node that has already joined has a `join` address in another cluster.
-
-    The check is skipped if that member does not respond soon, since all nodes may be starting.
-    """
-    address, own = str(cluster.join), node.replica.members.cluster
-    probe_timeout = min(timeout, PROBE_TIMEOUT)
-    try:
-        with connect(
-            address, tls=cluster.tls, timeout=probe_timeout, insecure=cluster.insecure
-        ) as member:
-            theirs = member.cluster._ask("number")
-    except (UnavailableError, QueryError):  # older releases do not support the request
-        return
-    if own and theirs and own != theirs:
+def _check_reachable(cluster: ClusterConfig) -> None:
+    remote = not all(address_of(each).is_local for each in cluster.seeds)
+    if remote and address_of(cluster.address).is_wildcard:
         raise ConfigError(
-            f"join address {address} belongs to a different cluster than the data directory of "
+            f"cluster: other nodes cannot connect to the wildcard address {cluster.listen}. Set "
+            "advertise (--advertise) to an address at which they reach this node"
+        )
+
+
+def _join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
+    """Have this node added, retrying while no member can do that. Raises UnavailableError."""
+    deadline = steady_clock() + JOIN_TIMEOUTS * timeout
+    while True:
+        try:
+            return _request_add(node, cluster, cluster.seeds, timeout)
+        except UnavailableError:
+            if steady_clock() > deadline:
+                raise
+        node.pause()
+
+
+def _request_add(
+    node: Node, cluster: ClusterConfig, addresses: Sequence[str], timeout: float
+) -> None:
+    """Ask one member after the other to add this node. Raises the last UnavailableError."""
+    for number, address in enumerate(addresses, 1):
+        try:
+            if len(addresses) > 1:  # skip a dead member quickly
+                _ask(cluster, address, min(timeout, 2 * PROBE_TIMEOUT), "leader")
+            node.add_addresses(_ask(cluster, address, timeout, "add", node.name, node.peers.info))
+        except UnavailableError as error:
+            node.joined |= error.outcome == "unknown"
+            if number == len(addresses):
+                raise
+        else:
+            node.joined = True
+            return
+
+
+def _check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
+    """Raise ConfigError if the members at the `join` addresses all belong to other clusters.
+
+    Those that do not respond soon are skipped, since all nodes may be starting.
+    """
+    own, foreign = node.replica.members.cluster, []
+    for address in cluster.seeds if own else ():
+        with suppress(UnavailableError, QueryError):  # older releases do not support the request
+            theirs = _ask(cluster, address, min(timeout, PROBE_TIMEOUT), "number")
+            if theirs == own:
+                return
+            if theirs:
+                foreign.append(address)
+    if foreign:
+        raise ConfigError(
+            f"join address {foreign[0]} belongs to a different cluster than the data directory of "
             f"node {node.name!r}. Use a new data directory to join that cluster, or the address "
             "of a member of this node's cluster"
         )
+
+
+def _await_peers(node: Node, timeout: float) -> None:
+    """Give the peers of a new node time to object, and then the node time to join again."""
+    others = set(node.members.all) - {node.name}
+    deadline = steady_clock() + LISTEN_TIME
+    with suppress(DatabaseClosedError):  # the node reports its failure in every call
+        while node.identity.is_new_founder and steady_clock() < deadline:
+            if others and not any(map(node.transport.objects, others)):
+                return
+            node.pause()
+        deadline = steady_clock() + min(timeout, 2 * REQUEST_TIMEOUT)
+        while node.identity.joining and steady_clock() < deadline:
+            node.pause()
+
+
+def _search(node: Node, cluster: ClusterConfig) -> None:
+    """Until the node stops, join if that is due, and look for members that have moved."""
+    while not node.wait_for_stop(SEARCH_INTERVAL):
+        if node.left:
+            return
+        if node.identity.joining:
+            known = [each[0] for each in node.peers.addresses(node.members).values()]
+            addresses = list(dict.fromkeys([*cluster.seeds, *known]))
+            try:
+                _request_add(node, cluster, addresses, REQUEST_TIMEOUT)
+            except ConfigError as error:
+                node.fail(error)
+            except VelocityError:
+                pass  # the node's health check reports that it is waiting
+        if node.transport.describe_errors():
+            _identify_seeds(node, cluster)
+
+
+def _identify_seeds(node: Node, cluster: ClusterConfig) -> None:
+    """Find out which members are at the `join` addresses."""
+    for address in cluster.seeds:
+        if node.wait_for_stop(0) or node.transport.is_connected_to(address):
+            continue
+        with suppress(VelocityError):
+            name, theirs = _ask(cluster, address, PROBE_TIMEOUT, "identify")
+            if node.identity.joining or theirs == node.members.cluster:
+                node.add_addresses({name: address}, configured=True)
 
 
 def _catch_up(node: Node, timeout: float) -> None:
@@ -80,3 +179,4 @@ def _catch_up(node: Node, timeout: float) -> None:
                 ) from None
             if now - progressed_at > STALL_TIMEOUT:
                 raise
+        node.pause()

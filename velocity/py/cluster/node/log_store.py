@@ -21,6 +21,8 @@ from velocity.py.records.enums import StorageMode
 BASE = "base"  # the document with the term, the vote and the start of the log
 BATCH_BYTES = 8 << 20  # pending entries beyond this size are synced early
 CACHE_MB = 4  # entries are read only once, at startup
+# How the directory became that of a member. Directories of older releases have no origin.
+FOUNDED, JOINED, RECOVERED = "founded", "joined", "recovered"
 
 
 def _key(index: int) -> str:
@@ -46,8 +48,10 @@ class EngineLogStore:
         self._size = 0  # bytes of the pending entries
         self._first = self._last = 0  # first and last index, as in RaftLog; set by `load`
         self._log = self._db.create_collection("log", if_not_exists=True)
-        if BASE not in self._log:
+        self.created = BASE not in self._log
+        if self.created:
             identity = {"node": node, "number": secrets.randbits(62), "left": False}
+            identity["origin"] = FOUNDED if members.all else JOINED
             base = _base(LogEntry(b"", start, 0), members)
             self._log.put(BASE, {**base, **identity, "term": 0, "vote": None})
         base = self._log[BASE].fields
@@ -55,7 +59,7 @@ class EngineLogStore:
         if base["left"] or base["node"] != node:
             self.close()
             reason = (
-                "which has left its cluster. Join with a new node id and a new data directory"
+                "which has left its cluster. Join again with an empty data directory"
                 if base["left"]
                 else f"not to {node!r}. Correct node_id, or give this node its own data directory"
             )
@@ -67,9 +71,13 @@ class EngineLogStore:
     def close(self) -> None:
         self._db.close()
 
-    def mark_left(self) -> None:
-        """Record durably that this node has left its cluster."""
-        self._change_base({"left": True})
+    def read(self, name: str, default: Any) -> Any:
+        """Return a field that `save` has stored."""
+        return self._log[BASE].to_dict().get(name, default)
+
+    def save(self, **fields: Any) -> None:
+        """Store facts about this node durably, such as that it has `left` its cluster."""
+        self._change_base(fields)
         self.sync()
 
     def load(self) -> PersistentState:

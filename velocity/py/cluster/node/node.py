@@ -12,21 +12,23 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
+from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError, VelocityError
 from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
+from velocity.py.cluster.node.identity import Identity
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.machine import NodeStateMachine
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
-from velocity.py.cluster.node.transport import Transport
+from velocity.py.cluster.node.transport import PeerRejectedError, Transport
 from velocity.py.cluster.raft.consensus import DATA, ENTRY_MAX, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
@@ -66,7 +68,7 @@ class Node(Driver):
         empty = Members(version=supported_versions()[0])
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (empty, 0)
-        self._helper_wakeup = Wait()
+        self._helper_wakeup, self._stopping = Wait(), threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._task_writes: dict[Any, list[Call]] = {}  # by event loop
@@ -86,6 +88,8 @@ class Node(Driver):
         try:
             log = RaftLog(self._log_store)
             check_version(log.latest_members()[1].version)
+            if log.first_index <= 1:  # the directory, not the settings, says how the node began
+                members, start = log.members_at(log.first_index), log.first_index
             self.state = NodeStateMachine(
                 data_dir, settings, self.name, members, start, self._on_applied
             )
@@ -98,14 +102,18 @@ class Node(Driver):
     def _start(self, cluster: ClusterConfig, log: RaftLog, voters: int) -> None:
         self._clock = ClusterClock(self.name, self._last_stamp)
         self.peers = Peers(
-            cluster, self._log_store.number, lambda: self.replica.members, steady_clock
+            cluster,
+            self._log_store.number,
+            lambda: self.replica.members,
+            lambda: self.replica.applied[0],
+            steady_clock,
         )
         self.transport = Transport(
             self.name,
             cluster.tls,
             self._hello,
             self.peers.negotiate_version,
-            on_removed=lambda: self._enqueue(self._on_removed),
+            on_refused=lambda answer: self._enqueue(self._on_refused, answer),
         )
         self._consensus = Consensus(
             self.name,
@@ -114,6 +122,7 @@ class Node(Driver):
             self.transport.send,
             steady_clock,
             random.Random(),
+            timing_for(cluster.election_timeout),
             max_voters=voters,
             stamp=lambda data: with_time(data, self.now()),
         )
@@ -121,10 +130,30 @@ class Node(Driver):
         self._consensus.membership.node_info[self.name] = self.peers.info
         # Whether this node is known to have every acknowledged write, so a read needs no barrier.
         self.can_read_locally: Callable[[], bool] = self._consensus.read_index.can_read_locally
+        self.identity = Identity(
+            self._consensus, self._log_store, lambda: self.replica.members, self.transport.objects
+        )
         self.joined = bool(self.members.all)
         self._update_serving()
         self._update_clock()
         self._start_threads(self._run_helper)
+        self._driver_wakeup.end()
+
+    def start_thread(self, name: str, target: Callable[[], None]) -> None:
+        """Run a function that returns when the node stops. `close` waits for it."""
+        self._threads.append(threading.Thread(target=target, name=f"velocity-{name}", daemon=True))
+        self._threads[-1].start()
+
+    def wait_for_stop(self, seconds: float) -> bool:
+        """Return whether the node has stopped within this time."""
+        return self._stopping.wait(seconds)
+
+    def fail(self, error: ConfigError) -> None:
+        """Stop the node because it cannot be a member of its cluster."""
+        if self._stopped is None:
+            self.failure = f"node {self.name!r} has stopped: {error}"
+            logger.error("%s", self.failure)
+            self._stop(self.failure)
 
     def close(self) -> None:
         """Stop the node without leaving the cluster. Idempotent."""
@@ -144,37 +173,62 @@ class Node(Driver):
 
         Raises PeerRejectedError.
         """
-        version = self.peers.accept_peer(self.members, hello)
+        version = self.peers.check_hello(hello)
+        with self._drive_lock:
+            try:
+                if self._stopped is None:
+                    self._admit(hello)
+            except PeerRejectedError:
+                raise
+            except ConfigError as error:
+                self.fail(error)
+            except (OSError, VelocityError) as error:  # from the disk
+                self._on_error(error)
+        if self._stopped is not None:
+            raise PeerRejectedError(self._stopped)
         wall, agreed = hello.get("time"), hello.get("cluster_time")
         if type(wall) is int:  # older releases send neither
             self._clock.record(hello["from"], wall, agreed if type(agreed) is int else None)
             self._update_clock()
-        node_info = self._consensus.membership.node_info
-        self._enqueue(node_info.__setitem__, hello["from"], hello["about"])
-        self._enqueue(self._update_peers)
         return version
 
-    def _hello(self) -> dict[str, Any]:
-        times = {"time": time.time_ns(), "cluster_time": self._clock.agreed_time()}
-        return {**self.peers.hello(), **times}
-
-    def add_addresses(self, addresses: dict[str, str]) -> None:
-        """Record the addresses of the members, on a node that has no configuration yet."""
-        self.peers.add_addresses(addresses)
+    def _admit(self, hello: dict[str, Any]) -> None:
+        name = hello["from"]
+        self.identity.on_dialed(hello)
+        self.peers.check_member(self.members, hello, self.identity.joining)
+        self.identity.check_peer(name, hello)
+        self.peers.record_handshake(hello)
+        self._consensus.membership.node_info[name] = hello["about"]
+        self._consensus.forget_progress(name)
         self._enqueue(self._update_peers)
 
-    def receive(self, peer: str, message: dict[str, Any]) -> None:
-        if peer in self.replica.members.left:
-            # The peer reconnects, and learns of its removal in the handshake.
-            raise FrameError(f"node {peer!r} has left the cluster")
+    def _hello(self, peer: str) -> dict[str, Any]:
+        times = {"time": time.time_ns(), "cluster_time": self._clock.agreed_time()}
+        return {**self.peers.hello(peer), **self.identity.hello(), **times}
+
+    def add_addresses(self, addresses: dict[str, str], configured: bool = False) -> None:
+        """Record addresses of members: from another member, or `configured` on this node."""
+        self.peers.add_addresses(addresses, configured)
+        self._enqueue(self._update_peers)
+
+    def receive(self, hello: dict[str, Any], message: dict[str, Any]) -> None:
+        """Handle a message on the connection that began with `hello`."""
+        peer = hello["from"]
+        if not self.peers.is_current(hello):
+            # The peer reconnects, and learns the reason in the handshake.
+            raise FrameError(f"node {peer!r} has reconnected, was replaced or has left the cluster")
         wall = message.get("time")
         self.peers.record_message(peer, wall)
         if wall is not None:  # a plain keepalive
             self._clock.record(peer, wall)
         elif self._stopped is None:
-            self._inbox.append((self._consensus.receive, (peer, message)))
+            self._inbox.append((self._deliver, (hello, message)))
             if not self._can_wait(message):
                 self._drive(wait=False, full_tick=message["type"] != "append_entries")
+
+    def _deliver(self, hello: dict[str, Any], message: dict[str, Any]) -> None:
+        if self.peers.is_current(hello):  # which may have changed while the message was queued
+            self._consensus.receive(hello["from"], message)
 
     def _can_wait(self, message: dict[str, Any]) -> bool:
         """Whether a message is a report, or acknowledges only committed entries."""
@@ -187,7 +241,8 @@ class Node(Driver):
 
     @property
     def leader(self) -> str | None:
-        return None if self.failure else self._consensus.election.leader()
+        waiting = self.identity.joining or self.identity.restored
+        return None if self.failure or waiting else self._consensus.election.leader()
 
     @property
     def term(self) -> int:
@@ -259,9 +314,18 @@ class Node(Driver):
     def change_membership(
         self, action: str, name: str, info: dict[str, Any], timeout: float
     ) -> None:
-        """Add or remove a member, and wait until the change is applied. Raises UnavailableError."""
+        """Add, replace or remove a member, and wait until the change is applied.
+
+        Raises UnavailableError.
+        """
         deadline = steady_clock() + bounded(timeout)
-        while (name in self.replica.members.all) != (action == "add"):
+
+        def is_applied(members: Members) -> bool:
+            if action == "replace":
+                return members.directory_of(name) == info["directory"]
+            return (name in members.all) == (action == "add")
+
+        while not is_applied(self.replica.members):
             if action == "remove" and name == self.name and self.left:
                 return
             self._check_running()
@@ -365,6 +429,8 @@ class Node(Driver):
             return f"node {self.name!r} has left its cluster. Connect to a current member"
         if self.divergence:
             return self.divergence
+        if waiting := self.identity.describe_wait():
+            return f"{waiting}{self.transport.describe_errors()}. Use another node"
         if not self._serving:
             return f"node {self.name!r} is being rebuilt from a snapshot. Use another node"
         leader, voters = self.leader, ", ".join(self.members.voters) or "not known yet"
@@ -415,6 +481,7 @@ class Node(Driver):
     def _tick(self) -> None:
         if self.left:
             return
+        self.identity.update()
         self.reads.request_barriers(self._consensus)
         for _ in range(2):  # applied entries free slots for more proposals
             self._propose()
@@ -466,9 +533,10 @@ class Node(Driver):
                     self.name,
                     ", ".join(self._mismatched),
                 )
-        if self._serving and not divergence.stopped:
+        serving = not (divergence.stopped or self.identity.joining or self.identity.restored)
+        if self._serving and serving:
             return
-        was_serving, self._serving = self._serving, not divergence.stopped
+        was_serving, self._serving = self._serving, serving
         before = self.divergence
         if not divergence.state:
             self.divergence = None
@@ -480,7 +548,8 @@ class Node(Driver):
             if self.divergence != before:
                 logger.error("%s", self.divergence)
         if self._serving:
-            logger.warning("node %s serves replicated data again", self.name)
+            level = logging.INFO if self._log_store.created and not before else logging.WARNING
+            logger.log(level, "node %s serves replicated data again", self.name)
         elif was_serving:
             self._fail_pending()
 
@@ -502,25 +571,28 @@ class Node(Driver):
     def _update_peers(self) -> None:
         """Connect to the current members, and wake the threads that wait for a change."""
         self._known_members = self.members, self.replica.members
+        if not self.identity.joining:
+            self.peers.drop_outdated(self.members)
         self.transport.set_peers({} if self.left else self.peers.addresses(self.members))
         with self._members_changed:
             self._members_changed.notify_all()
 
-    def _on_removed(self) -> None:
-        """Handle the removal of this node from the cluster."""
-        if self.left:
+    def _on_refused(self, answer: dict[str, Any]) -> None:
+        """Handle a peer's refusal, which may report the removal of this node from the cluster."""
+        if self.left or not self.identity.on_refused(answer):
             return
         logger.warning(
             "node %s has left its cluster and no longer serves replicated collections", self.name
         )
         self._consensus.read_index.revoke_lease()
-        self._log_store.mark_left()
+        self._log_store.save(left=True)
         self.left = True
         self._update_peers()
         self._fail_pending()
 
     def _stop(self, reason: str) -> None:
         super()._stop(reason)
+        self._stopping.set()
         self._helper_wakeup.end()
         self._fail_pending()
 

@@ -7,11 +7,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+from velocity._core.errors import ConfigError
 from velocity.py.cluster.node.transport import PeerRejectedError
-from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.versions import common_version, describe_range, supported_versions
 from velocity.py.config.cluster import ClusterConfig, Member
+from velocity.py.wire.addresses import address_of
 
 Message = dict[str, Any]
 
@@ -23,7 +24,8 @@ CLOCK_SAMPLES = 20  # per peer; keepalives bring two per second
 class Peers:
     """The peers of one node.
 
-    Thread-safe. `committed` returns the latest committed configuration.
+    Thread-safe. `committed` returns the latest committed configuration, and `applied` the index of
+    the last applied entry.
     """
 
     def __init__(
@@ -31,29 +33,33 @@ class Peers:
         cluster: ClusterConfig,
         directory: int,
         committed: Callable[[], Members],
+        applied: Callable[[], int],
         clock: Callable[[], float],
     ) -> None:
         self.name = cluster.node_id
         self.info: Message = {
-            "address": cluster.listen,
+            "address": cluster.address,
+            "advertised": cluster.advertise is not None,
             "metadata": dict(cluster.metadata),
             "directory": directory,
             "speaks": supported_versions(),
         }
-        self._committed, self._clock = committed, clock
+        self._committed, self._applied, self._clock = committed, applied, clock
         self._started = clock()
         self._last_heard: dict[str, float] = {}  # time of the last message from each peer
         self._clock_samples: dict[str, deque[int]] = {}  # peer clock minus local clock, in ns
-        self._directories: dict[str, int | None] = {}  # IDs, until the configuration has them
-        self._addresses = dict(cluster.peers)  # take precedence over the configuration
+        self._handshakes: dict[str, Message] = {}  # of each peer's current connection
+        self._configured = dict(cluster.peers)  # addresses from `peers` and `join`
+        self._reported: dict[str, str] = {}  # addresses from the member that added this node
 
-    def hello(self) -> Message:
+    def hello(self, peer: str = "") -> Message:
         """Return the handshake that this node sends when it connects to a peer."""
         members = self._committed()
         return {
             "about": self.info,
             "cluster": members.cluster,
             "names": [] if members.cluster else sorted(members.all),
+            "knows": members.directory_of(peer),
         }
 
     def negotiate_version(self, name: str, info: Message) -> int:
@@ -78,30 +84,38 @@ class Peers:
             )
         return found
 
-    def accept_peer(self, newest: Members, hello: Message) -> int:
-        """Check a peer's handshake, and return the protocol version to use.
+    def check_hello(self, hello: Message) -> int:
+        """Check that a handshake is valid and meant for this node. Return the protocol version.
 
-        Raises PeerRejectedError if the peer must not connect.
+        Raises PeerRejectedError.
         """
-        members, name = self._committed(), str(hello.get("from"))
+        name = str(hello.get("from"))
         if hello.get("to") != self.name:
             raise PeerRejectedError(
                 f"expected node {hello.get('to')!r} at this address, but found node {self.name!r}. "
                 f"Check the peer addresses of node {name!r}"
             )
         info = hello.get("about")
-        if not isinstance(info, dict) or not isinstance(info.get("address"), str):
+        if not isinstance(info, dict) or not _is_address(info.get("address")):
             raise PeerRejectedError(f"invalid handshake: node {name!r} did not report its address")
-        version = self.negotiate_version(name, info)
-        if not newest.all:  # this node is about to join
-            return version
+        if ("runs" in hello or "admitted" in hello) and not _has_history(hello):
+            raise PeerRejectedError(f"invalid handshake: node {name!r} did not describe its log")
+        return self.negotiate_version(name, info)
+
+    def check_member(self, newest: Members, hello: Message, joining: bool) -> None:
+        """Raise PeerRejectedError unless a handshake is that of a member of this node's cluster.
+
+        A node that is `joining` has no configuration, or an outdated one.
+        """
+        members, name = self._committed(), hello["from"]
         if members.cluster and hello.get("cluster") not in (0, members.cluster):
             raise PeerRejectedError(
                 f"nodes {self.name!r} and {name!r} belong to different clusters. Check their "
                 "addresses and data directories"
             )
-        if name in members.left:
-            raise PeerRejectedError(f"node {name!r} has left the cluster", left=True)
+        if joining:
+            return
+        self._check_directory(newest, hello)
         is_member = name in newest.all + members.all
         if not is_member and (not members.cluster or hello.get("cluster") != members.cluster):
             raise PeerRejectedError(
@@ -114,16 +128,46 @@ class Peers:
                 f"nodes {self.name!r} and {name!r} list different initial members: {self.name!r} "
                 f"lists {', '.join(names)}. All initial members must list the same nodes"
             )
-        known = {each.info.get(name, {}).get("directory") for each in (members, newest)}
-        known |= {self._directories.get(name), None, info.get("directory")}
-        if len(known) > 2:
+        before = self._handshakes.get(name, hello)
+        moved = before["about"]["address"] != hello["about"]["address"]
+        if moved and self.silence(name) < SUSPECT_AFTER:
+            raise PeerRejectedError(
+                f"node {name!r} is already running at {before['about']['address']}"
+            )
+
+    def _check_directory(self, newest: Members, hello: Message) -> None:
+        """Raise PeerRejectedError if a peer has been removed, or has another directory."""
+        members, name = self._committed(), hello["from"]
+        if hello.get("admitted", 0) > members.admitted(name):
+            if name not in members.left or hello["admitted"] > self._applied():
+                return  # it was admitted in an entry that this node has not applied
+        if name in members.left:
+            raise PeerRejectedError(f"node {name!r} has left the cluster", left=True)
+        known = {members.directory_of(name), newest.directory_of(name)} - {None}
+        directory = hello["about"].get("directory")
+        known = known or {self._handshakes.get(name, hello)["about"].get("directory")}
+        if known != {directory}:
             raise PeerRejectedError(
                 f"node {name!r} no longer has the data directory with the writes that it "
-                f"acknowledged. {REPLACE_NODE}"
+                "acknowledged, so it must join again",
+                replaced=members.admitted(name),
             )
-        self._addresses[name] = info["address"]
-        self._directories[name] = info.get("directory")
-        return version
+
+    def record_handshake(self, hello: Message) -> None:
+        """Make an accepted connection the only one on which the peer's messages count."""
+        self._handshakes[hello["from"]] = hello
+
+    def is_current(self, hello: Message) -> bool:
+        """Whether the connection with this handshake is still accepted."""
+        return self._handshakes.get(hello["from"]) is hello
+
+    def drop_outdated(self, newest: Members) -> None:
+        """Stop accepting the connections of peers that have been removed or replaced."""
+        for name, hello in list(self._handshakes.items()):
+            try:
+                self._check_directory(newest, hello)
+            except PeerRejectedError:
+                del self._handshakes[name]
 
     def record_message(self, name: str, clock: int | None = None) -> None:
         """Record that a message arrived. `clock` is the sender's wall clock, if it was included."""
@@ -147,26 +191,34 @@ class Peers:
     def any_alive(self) -> bool:
         return any(self._clock() - heard < DEAD_AFTER for heard in list(self._last_heard.values()))
 
+    def silence(self, name: str) -> float:
+        """Return the seconds since a peer's last message, or since this node started."""
+        return self._clock() - self._last_heard.get(name, self._started)
+
     def may_be_running(self, name: str) -> bool:
         """Whether a peer has not been silent for long, or this node has only just started."""
-        return self._clock() - self._last_heard.get(name, self._started) < SUSPECT_AFTER
+        return self.silence(name) < SUSPECT_AFTER
 
-    def addresses(self, members: Members) -> dict[str, str]:
-        """Return the addresses of the other nodes.
+    def addresses(self, members: Members) -> dict[str, list[str]]:
+        """Return the addresses of the other nodes, the preferred one first.
 
         The configuration may be stale, so this includes nodes known from their handshakes and, on a
         joining node, from the member that added it.
         """
-        names = {*members.all, *self._addresses} - {self.name, *members.left}
-        found = {name: self.address(name, members) for name in names}
-        return {name: address for name, address in found.items() if address}
+        names = {*members.all, *self._reported} - set(members.left)
+        names = (names | set(self._handshakes)) - {self.name}
+        found = {name: self._addresses_of(name, members) for name in names}
+        return {name: addresses for name, addresses in found.items() if addresses}
 
-    def address(self, name: str, members: Members) -> str:
-        listed = members.info.get(name, {}).get("address", "")
-        return str(self._addresses.get(name) or listed)
+    def _addresses_of(self, name: str, members: Members) -> list[str]:
+        info = self._handshakes.get(name, {}).get("about") or members.info.get(name, {})
+        own, others = info.get("address"), [self._configured.get(name), self._reported.get(name)]
+        ordered = [own, *others] if info.get("advertised") else [others[0], own, others[1]]
+        found = [str(each) for each in dict.fromkeys(ordered) if each]
+        return [each for each in found if not address_of(each).is_wildcard] or found
 
-    def add_addresses(self, addresses: Message) -> None:
-        self._addresses.update(addresses)
+    def add_addresses(self, addresses: Message, configured: bool) -> None:
+        (self._configured if configured else self._reported).update(addresses)
 
     def describe(
         self, members: Members, leader: str | None, error_for: Callable[[str], str | None]
@@ -176,7 +228,9 @@ class Peers:
         def member(name: str) -> Member:
             info = self.info if name == self.name else members.info.get(name, {})
             role = "leader" if name == leader else "voter" if name in members.voters else "learner"
-            address = str(info.get("address") or self.address(name, members))
+            address = str(info.get("address", ""))
+            if name != self.name and (not address or address_of(address).is_wildcard):
+                address = next(iter(self._addresses_of(name, members)), "")
             error = None if name == self.name else error_for(name)
             state = self._state_of(name, error is None)
             return Member(name, address, state, role, dict(info.get("metadata", {})), error or "")
@@ -191,6 +245,22 @@ class Peers:
         return (
             "suspect" if silence < (DEAD_AFTER_CONNECTED if connected else DEAD_AFTER) else "dead"
         )
+
+
+def _is_address(value: Any) -> bool:
+    try:
+        return bool(address_of(value))
+    except ConfigError:
+        return False
+
+
+def _has_history(hello: Message) -> bool:
+    """Whether a handshake has valid values for the fields of `Identity.hello`."""
+    runs = hello.get("runs")
+    if not (isinstance(runs, list) and runs and _is_range(hello.get("last"))):
+        return False
+    numbers = [*runs, hello.get("term"), hello.get("admitted"), hello["about"].get("directory")]
+    return type(hello.get("restored")) is bool and all(type(each) is int for each in numbers)
 
 
 def _is_range(value: Any) -> bool:

@@ -10,7 +10,7 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from velocity.py.client.connection import connected_to
@@ -30,47 +30,49 @@ KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
 IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
 TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
 
-Receive = Callable[[str, Message], None]
+Receive = Callable[[Message, Message], None]  # takes the connection's handshake and a message
 
 
 class PeerRejectedError(FrameError):
-    """A peer's handshake was rejected. `left` is true if the peer has left the cluster."""
+    """A peer's handshake was rejected. `details` are sent to it, such as that it has `left`."""
 
-    def __init__(self, reason: str, left: bool = False) -> None:
+    def __init__(self, reason: str, **details: Any) -> None:
         super().__init__(reason)
-        self.left = left
+        self.details = {"left": False, **details}
 
 
 class Transport:
     """The outgoing connections of one node.
 
     Args:
-        hello: Returns this node's handshake.
+        hello: Returns this node's handshake for a peer.
         negotiate: Returns the protocol version for a peer, or raises PeerRejectedError.
-        on_removed: Called when a peer reports that this node has been removed.
+        on_refused: Called with the answer of a peer that rejects this node.
     """
 
     def __init__(
         self,
         name: str,
         tls: TLSConfig | None,
-        hello: Callable[[], Message],
+        hello: Callable[[str], Message],
         negotiate: Callable[[str, Message], int],
-        on_removed: Callable[[], None],
+        on_refused: Callable[[Message], None],
     ) -> None:
         self._name, self._hello = name, hello
-        self._negotiate, self._on_removed = negotiate, on_removed
+        self._negotiate, self._on_refused = negotiate, on_refused
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._connections: dict[str, _PeerConnection] = {}
 
-    def set_peers(self, addresses: Mapping[str, str]) -> None:
-        """Connect to exactly these peers."""
+    def set_peers(self, addresses: Mapping[str, Sequence[str]]) -> None:
+        """Connect to exactly these peers. The addresses of each are tried in turn."""
         for peer, connection in list(self._connections.items()):
-            if addresses.get(peer) != connection.address.text:
+            if connection.address.text in addresses.get(peer, ()):
+                connection.addresses = addresses[peer]
+            else:
                 self._connections.pop(peer).stop()
-        for peer, address in addresses.items():
+        for peer, its_addresses in addresses.items():
             if peer not in self._connections:
-                self._connections[peer] = _PeerConnection(self, peer, address)
+                self._connections[peer] = _PeerConnection(self, peer, its_addresses)
 
     def send(self, to: str, message: Message) -> None:
         connection = self._connections.get(to)
@@ -81,6 +83,15 @@ class Transport:
         """Return why a peer is not connected, or None if it is."""
         connection = self._connections.get(peer)
         return "address unknown" if connection is None else connection.error
+
+    def objects(self, peer: str) -> bool:
+        """Whether the last attempt to connect to a peer was rejected, or none has ended yet."""
+        connection = self._connections.get(peer)
+        return connection is None or connection.objects
+
+    def is_connected_to(self, address: str) -> bool:
+        connections = list(self._connections.values())
+        return any(each.error is None and each.address.text == address for each in connections)
 
     def describe_errors(self) -> str:
         """Describe all unreachable peers, as a suffix for an error message."""
@@ -112,20 +123,22 @@ class Transport:
             connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = Channel(connected)
         _check_certificate(channel, connection.peer)
-        channel.send(0, PEER, encoded({**self._hello(), "from": self._name, "to": connection.peer}))
+        hello = {**self._hello(connection.peer), "from": self._name, "to": connection.peer}
+        channel.send(0, PEER, encoded(hello))
         answer = decoded(channel.receive().payload)
         if answer.get("refused"):
-            if answer["left"]:
-                self._on_removed()
-            raise FrameError(answer["refused"])
+            self._on_refused(answer)
+            raise PeerRejectedError(answer["refused"])
         return channel, self._negotiate(connection.peer, answer)
 
 
 class _PeerConnection:
     """Sends to one peer: directly if that does not block, otherwise from a dedicated thread."""
 
-    def __init__(self, transport: Transport, peer: str, address: str) -> None:
-        self._transport, self.peer, self.address = transport, peer, address_of(address)
+    def __init__(self, transport: Transport, peer: str, addresses: Sequence[str]) -> None:
+        self._transport, self.peer, self.addresses = transport, peer, addresses
+        self.address = address_of(addresses[0])  # the current one
+        self.objects = True  # as in Transport.objects
         self.error: str | None = "no response yet"
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
         self._send_lock = threading.Lock()  # guards the following attributes
@@ -135,6 +148,7 @@ class _PeerConnection:
         self._wakeup = threading.Event()
         self._stopped = False
         self.thread = threading.Thread(target=self._run, name=f"velocity-to-{peer}", daemon=True)
+        self._wakeup.set()
         self.thread.start()
 
     def send(self, message: Message) -> None:
@@ -172,27 +186,25 @@ class _PeerConnection:
     def _run(self) -> None:
         last_keepalive = 0.0
         while not self._stopped:
-            self._wakeup.wait(KEEPALIVE_INTERVAL)
+            self._wakeup.wait(KEEPALIVE_INTERVAL if self.error is None else RECONNECT_DELAY)
             self._wakeup.clear()
-            if time.monotonic() - last_keepalive >= KEEPALIVE_INTERVAL:
+            if self.error or time.monotonic() - last_keepalive >= KEEPALIVE_INTERVAL:
                 self._queue.append({"type": "alive", "time": time.time_ns()})
                 last_keepalive = time.monotonic()
             with self._send_lock:
-                sent = self._send_all()
-            if not sent:
-                self._wakeup.wait(RECONNECT_DELAY)
+                self._send_all()
         with self._send_lock:
             if self._channel is not None:
                 self._channel.close()
                 self._channel = None
 
-    def _send_all(self) -> bool:
-        """Send the queued messages. On an error, drop them and return False."""
+    def _send_all(self) -> None:
+        """Send the queued messages. On an error, drop them."""
         while (self._queue or self._unsent) and not self._stopped:
             try:
                 if self._channel is None:
                     self._channel, self._version = self._transport.connect(self)
-                self.error = None
+                self.error, self.objects = None, False
                 if self._unsent:
                     self._channel.socket.sendall(self._unsent)
                     self._unsent = b""
@@ -200,10 +212,17 @@ class _PeerConnection:
                     payload = CODECS[self._version].pack(self._queue.popleft())
                     self._channel.send(0, PEER, payload)
             except (OSError, EOFError, FrameError, ValueError) as error:
+                if self._channel is None:
+                    self.objects = isinstance(error, PeerRejectedError)
+                    self._try_next_address()
                 self._disconnect(error)
                 self._queue.clear()
-                return False
-        return True
+                return
+
+    def _try_next_address(self) -> None:
+        addresses, current = self.addresses, self.address.text
+        position = addresses.index(current) + 1 if current in addresses else 0
+        self.address = address_of(addresses[position % len(addresses)])
 
     def _disconnect(self, error: Exception) -> None:
         self.error = without_internals(getattr(error, "strerror", None) or str(error))
@@ -226,7 +245,7 @@ def serve_peer(
         _check_certificate(channel, peer)
         version = accept(info)
     except PeerRejectedError as rejection:
-        channel.send(0, PEER, encoded({"refused": str(rejection), "left": rejection.left}))
+        channel.send(0, PEER, encoded({"refused": str(rejection), **rejection.details}))
         raise FrameError(f"node {peer!r}: {rejection}") from None
     channel.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
     while True:
@@ -236,7 +255,7 @@ def serve_peer(
                 f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
             )
         try:
-            receive(peer, CODECS[version].unpack(payload))
+            receive(info, CODECS[version].unpack(payload))
         except ValueError as error:
             raise FrameError(f"invalid message from node {peer!r}: {error}") from None
 

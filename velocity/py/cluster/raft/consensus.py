@@ -10,6 +10,7 @@ an exception from any method the node must stop. Nodes are identified by name.
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -235,6 +236,11 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     def match_index(self, name: str) -> int:
         return int(self._SyncObj__raftMatchIndex.get(Peer(name), 0))
 
+    def forget_progress(self, name: str) -> None:
+        """Stop relying on a follower's earlier acknowledgements: it may have lost entries."""
+        if Peer(name) in self._SyncObj__raftMatchIndex:
+            self._SyncObj__raftMatchIndex[Peer(name)] = 0
+
     def persist(self) -> None:
         """Sync the log once, then send the held replies that belong to the current term."""
         if not self.log.synced:
@@ -295,6 +301,8 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
                 message = self._heartbeat_for(peer)
             self.sequence += 1
             message["echo"] = self.sequence, self.clock()
+            if self.timing.election_timeout < self.timing.assumed_timeout:
+                message["lease"] = math.ceil(1000 * self.timing.election_timeout)
             latest = self.checksums.latest
             if latest and not self.divergence.state and self.has_committed_in_term():
                 message["checksum"] = latest
@@ -356,7 +364,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.update_peers()
 
     def on_leader_contact(self, m: Message) -> None:
-        self.election.on_leader_contact()
+        self.election.on_leader_contact(m)
         self.echo = m["echo"]
 
     def _trim_known_entries(self, m: Message) -> None:
@@ -414,7 +422,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         elif self.lacks:
             self.lacks.pop(peer, None)
         if m.get("forked"):
-            self._SyncObj__raftMatchIndex[Peer(peer)] = 0
+            self.forget_progress(peer)
         if m.get("busy"):
             self.busy_peers.add(peer)
         else:

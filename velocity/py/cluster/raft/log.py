@@ -13,9 +13,7 @@ from velocity._core.errors import CorruptionError
 from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
 
 # The remedy for a node that has lost data.
-REPLACE_NODE = (
-    "Remove the node from the cluster, then let it join with a new node id and a new data directory"
-)
+REPLACE_NODE = "Start the node with an empty data directory, so that it joins its cluster again"
 
 
 class LogEntry(NamedTuple):

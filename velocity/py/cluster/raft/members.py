@@ -26,7 +26,7 @@ class Members(NamedTuple):
     Attributes:
         voters: The members that vote.
         learners: The members that replicate the log without voting.
-        left: The names of removed nodes, which cannot be reused.
+        left: The names of removed nodes. Only a new directory can reuse one.
         info: Each node's address, metadata, directory ID and supported protocol versions.
         cluster: The cluster ID, or 0 until the first leader has chosen one.
         version: The protocol version of new entries, which all members can read.
@@ -58,6 +58,24 @@ class Members(NamedTuple):
     def from_dict(data: Mapping[str, Any]) -> Members:
         voters, learners, left = (tuple(data[name]) for name in ("voters", "learners", "left"))
         return Members(voters, learners, left, data["about"], data["cluster"], data["version"])
+
+    def directory_of(self, name: str) -> int | None:
+        """Return the ID of a member's data directory, or None if it has not reported one."""
+        found: int | None = self.info.get(name, {}).get("directory")
+        return found
+
+    def admitted(self, name: str) -> int:
+        """Return the index of the entry in which a member's directory replaced another, or 0."""
+        return int(self.info.get(name, {}).get("admitted", 0))
+
+    def with_replaced(self, name: str, info: Mapping[str, Any], index: int) -> Members:
+        """Return a copy in which a current or former member is a learner with a new directory."""
+        rest = self.without(name)
+        return rest._replace(
+            learners=(*rest.learners, name),
+            left=tuple(each for each in self.left if each != name),
+            info={**self.info, name: {**info, "admitted": index}},
+        )
 
     def with_info(self, name: str, info: Mapping[str, Any]) -> Members:
         """Return a copy in which `info` is merged into that of node `name`."""

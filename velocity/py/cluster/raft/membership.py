@@ -14,6 +14,7 @@ from velocity.py.cluster.raft.members import Members, pack_members
 Message = dict[str, Any]
 
 HISTORY_SECONDS = 600  # length of the commit history, which has one sample per second
+REPLACE_AFTER = 2  # election timeouts for which a member must be silent before it is replaced
 
 
 class Membership:
@@ -34,7 +35,7 @@ class Membership:
     # --- on any node ---
 
     def request_change(self, action: str, name: str, info: Message) -> None:
-        """Ask the leader to "add" or "remove" a member, or to let it "lead".
+        """Ask the leader to "add", "replace" or "remove" a member, or to let it "lead".
 
         Without a name, any voter may succeed the leader `info["from"]`. The caller retries until
         the request takes effect.
@@ -51,6 +52,8 @@ class Membership:
             return
         if m["act"] == "add" and name not in members.all:
             self.change("learner", name, m["about"])
+        elif m["act"] == "replace" and name != self.c.name:
+            self._replace(name, m["about"], members)
         elif m["act"] == "lead" and name != self.c.name:
             if name or m["about"].get("from") == self.c.name:
                 self._choose_successor(name)
@@ -80,6 +83,17 @@ class Membership:
         else:
             return False
         return self._append_members(changed)
+
+    def _replace(self, name: str, info: Message, members: Members) -> None:
+        """Give a name to a new directory. As a learner, it does not count until it has the log."""
+        if name in members.all and not (
+            members.directory_of(name) != info.get("directory")
+            and self._silence(name) > REPLACE_AFTER
+            and self._can_remove(name, members)
+        ):
+            return
+        if self._append_members(members.with_replaced(name, info, self.c.log.last_index + 1)):
+            self.c.forget_progress(name)
 
     def _append_members(self, members: Members) -> bool:
         """Append a configuration entry, unless another change may be in progress.
@@ -144,7 +158,8 @@ class Membership:
             members if members.cluster else members._replace(cluster=c.rng.getrandbits(62) + 1)
         )
         for name in filter(self.node_info.get, members.all):
-            updated = updated.with_info(name, self.node_info[name])
+            if members.directory_of(name) in (None, self.node_info[name].get("directory")):
+                updated = updated.with_info(name, self.node_info[name])
         updated = updated.upgraded()
         if updated != members:
             self._append_members(updated)

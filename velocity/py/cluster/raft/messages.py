@@ -71,6 +71,7 @@ _OPTIONAL = {
     "time": int,
     "checksum": list,
     "lacks": int,
+    "lease": int,
     "busy": bool,
     "forked": bool,
     "resync": int,

@@ -7,7 +7,9 @@ have acknowledged a leader just before. Leases depend on this.
 
 from __future__ import annotations
 
-from typing import Any
+import math
+from collections.abc import Sequence
+from typing import Any, NamedTuple
 
 from velocity.py.cluster.raft.divergence import FORKED
 from velocity.py.cluster.raft.syncobj import Peer, syncobj_time
@@ -15,6 +17,16 @@ from velocity.py.cluster.raft.syncobj import Peer, syncobj_time
 Message = dict[str, Any]
 
 DIVERGED_DELAY = 3  # maximum election timeouts without a leader until a diverged node campaigns
+
+
+class Minimum(NamedTuple):
+    """What a node that may have forgotten votes and entries requires of a candidate."""
+
+    term: float  # the candidate's term must be later
+    position: tuple[float, ...]  # its log must reach this term and index
+
+
+ABSTAIN = Minimum(math.inf, (math.inf, math.inf))
 
 
 class Election:
@@ -25,6 +37,9 @@ class Election:
         self.pre_votes: set[str] = set()  # the nodes that would vote for this one
         self.votes: set[str] = set()  # the nodes that have voted for it in this term
         self.forced = False  # the leader has sent TimeoutNow
+        self.minimum: Minimum | None = None  # None if this node has forgotten nothing
+        # Until then, a leader with a longer election timeout may have a lease.
+        self._promised_until = self.last_contact + consensus.timing.assumed_timeout
 
     def leader(self) -> str | None:
         """Return the leader's name, or None if it is unknown or has been silent for too long."""
@@ -38,8 +53,10 @@ class Election:
             self.c.is_leader or self.c.clock() < self.last_contact + 3 * self.c.timing.heartbeat
         )
 
-    def on_leader_contact(self) -> None:
+    def on_leader_contact(self, m: Message) -> None:
         self.last_contact, self.pre_votes = self.c.clock(), set()
+        timeout = m["lease"] / 1000 if "lease" in m else self.c.timing.assumed_timeout
+        self._promised_until = max(self._promised_until, self.last_contact + timeout)
 
     def reject_stale_term(self, peer: str, m: Message) -> bool:
         """If the message is from an older term, send the current term back and return True."""
@@ -69,6 +86,8 @@ class Election:
         c = self.c
         if c.name not in c.voters or not self._is_eligible():
             return False
+        if not self.forced and c.clock() < self._promised_until:
+            return False
         if not self.forced and not c.is_majority(self.pre_votes):
             self.round, self.pre_votes = self.round + 1, {c.name}
             request = {"type": "poll", "term": c.raftCurrentTerm, "poll": self.round}
@@ -89,8 +108,14 @@ class Election:
         c = self.c
         if c.snapshots.installing or c.divergence.state == FORKED:
             return False
+        if not self._meets_minimum(c.log.last_position):
+            return False
         waited = c.clock() - self.last_contact > DIVERGED_DELAY * c.timing.election_timeout_max
         return bool(waited or not c.divergence.stopped)
+
+    def _meets_minimum(self, last: Sequence[int], term: float = math.inf) -> bool:
+        minimum = self.minimum
+        return minimum is None or (term > minimum.term and tuple(last) >= minimum.position)
 
     def _lacks_committed(self, last_index: int) -> bool:
         """Whether a candidate's log is too short. Only in another history can its term be newer."""
@@ -98,9 +123,8 @@ class Election:
 
     def refuses_votes(self) -> bool:
         """Whether this node is the leader or has heard from one recently (leader stickiness)."""
-        return bool(
-            self.c.is_leader or self.c.clock() < self.last_contact + self.c.timing.election_timeout
-        )
+        until = max(self.last_contact + self.c.timing.election_timeout, self._promised_until)
+        return bool(self.c.is_leader or self.c.clock() < until)
 
     def has_log(self) -> bool:
         """Whether this node has a configuration.
@@ -117,6 +141,7 @@ class Election:
             and self.has_log()
             and not self.refuses_votes()
             and up_to_date
+            and self._meets_minimum(m["last"])
             and not self._lacks_committed(m["last"][1])
         ):
             self._back_off()  # avoid a split vote
@@ -133,6 +158,7 @@ class Election:
         if (
             not self.reject_stale_term(peer, m)
             and self.has_log()
+            and self._meets_minimum((m["last_log_term"], m["last_log_index"]), m["term"])
             and (m["forced"] or not self.refuses_votes())
         ):
             self.c.adapter._onMessageReceived(Peer(peer), m)

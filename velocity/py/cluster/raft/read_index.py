@@ -70,9 +70,9 @@ class ReadIndex:
     def _extend_lease(self, sent: float) -> None:
         """Extend the lease: a majority has acknowledged a message that was sent at `sent`."""
         if self.leasable:
-            self.lease_until = max(
-                self.lease_until, sent + self.c.timing.lease_ratio * self.c.timing.election_timeout
-            )
+            timing = self.c.timing
+            timeout = min(timing.election_timeout, timing.lease_timeout_max)
+            self.lease_until = max(self.lease_until, sent + timing.lease_ratio * timeout)
             if self.c.has_committed_in_term() and not self.c.divergence.state:
                 self.local_reads_until = self.lease_until
 
@@ -203,7 +203,7 @@ class ReadIndex:
         return {"last": last, "voters": c.voters, "state": stamp}
 
     def on_log_end_request(self, peer: str, m: Message) -> None:
-        if self.c.divergence.forked:
+        if self.c.divergence.forked or self.c.election.minimum is not None:
             return
         end = self._log_end(m["document"])
         self.c.awaited_index = max(self.c.awaited_index, self.c.raftCommitIndex)

@@ -1,5 +1,12 @@
 """Raft's timeouts."""
 
+from __future__ import annotations
+
+import math
+
+HEARTBEAT_MAX = 0.1  # seconds; often enough for a follower with the shortest election timeout
+_SCALED = "election_timeout_max", "quorum_timeout", "failure_timeout"
+
 
 class Timing:
     """Timeouts and intervals, in seconds."""
@@ -13,3 +20,24 @@ class Timing:
     failure_timeout = 5.0  # a voter that is silent this long is replaced by a learner
     report_interval = 0.5  # between two reports of a node's checksums
     dispute_timeout = 4.0  # how long a follower that differs from the leader waits for a majority
+    # For nodes with different election timeouts: the longest one on which a lease may be based, and
+    # the one that is assumed for a leader that has not announced its own.
+    lease_timeout_max = math.inf
+    assumed_timeout = 0.0
+
+
+def timing_for(election_timeout: float | None) -> type[Timing]:
+    """Return the timeouts that scale with an election timeout, or the defaults."""
+    if election_timeout is None:
+        return Timing
+    default = Timing.election_timeout
+    factor = election_timeout / default
+    values = {name: factor * getattr(Timing, name) for name in _SCALED}
+    values.update(
+        election_timeout=election_timeout,
+        heartbeat=min(factor * Timing.heartbeat, HEARTBEAT_MAX),
+        dispute_timeout=max(factor, 1) * Timing.dispute_timeout,
+        lease_timeout_max=default,
+        assumed_timeout=default,
+    )
+    return type("ScaledTiming", (Timing,), values)
