@@ -13,7 +13,7 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+from support.waiting import DEADLINE, Program, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 NAMES = "n1", "n2", "n3"
@@ -43,7 +43,7 @@ class Servers:
         for name in names:
             command = ["serve", "--node-id", name, "-d", name, "--listen", self.addresses[name]]
             with open(self.directory / f"{name}.log", "w") as log:
-                self.processes[name] = subprocess.Popen(
+                self.processes[name] = Program(
                     [*VELOCITY, *command, *self.flags(name)],
                     cwd=self.directory,
                     stdout=log,

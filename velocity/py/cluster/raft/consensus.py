@@ -100,6 +100,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
                 appendEntriesPeriod=timing.heartbeat,
                 raftMinTimeout=timing.election_timeout,
                 raftMaxTimeout=timing.election_timeout_max,
+                connectionTimeout=timing.election_timeout_max,  # unused, but validated
                 leaderFallbackTimeout=timing.quorum_timeout,
                 appendEntriesBatchSizeBytes=ENTRY_MAX + 1,
             ),
