@@ -13,7 +13,8 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import DEADLINE, Program, eventually  # noqa: E402
+from support.processes.programs import Program  # noqa: E402
+from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
 
 NAMES = "n1", "n2", "n3"

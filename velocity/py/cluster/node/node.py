@@ -322,7 +322,7 @@ class Node(Driver):
 
         def is_applied(members: Members) -> bool:
             if action == "replace":
-                return members.directory_of(name) == info["directory"]
+                return bool(members.directory_of(name) == info["directory"])
             return (name in members.all) == (action == "add")
 
         while not is_applied(self.replica.members):
