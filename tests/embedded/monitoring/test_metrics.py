@@ -52,7 +52,8 @@ def test_every_stat_is_exported_or_derivable(registry):
     shown = {of for of, _ in (*GAUGES.values(), *COUNTERS.values())}
     shown |= {f"{part}_memory" for part in parts} | {"sequence", "durable_sequence"}
     assert set(stats) - shown - follow == set()
-    assert {f"velocity_{name}" for name in (*GAUGES, *COUNTERS)} <= names
+    missing = {f"velocity_{name}" for name in (*GAUGES, *COUNTERS)} - names
+    assert missing == {"velocity_replica_diverged"}  # only cluster nodes have it
 
 
 def test_closed_or_collected_database_exports_nothing(registry):

@@ -13,7 +13,7 @@ from velocity.py.cluster.raft import entries, messages
 
 MARK = b"\xff" * 8  # prefix of the entries; never a valid session id
 
-_unpack = entries.unpack
+_unpack, _with_time = entries.unpack, entries.with_time
 
 
 def pack_batch(entry):
@@ -24,9 +24,15 @@ def unpack_entry(data):
     return _unpack(zlib.decompress(data[8:]) if data.startswith(MARK) else data)
 
 
+def with_time(data, time):
+    if data.startswith(MARK):
+        return pack_batch(unpack_entry(data)._replace(time=time))
+    return _with_time(data, time)
+
+
 def speak(oldest, newest):
-    """Call this before other cluster modules are imported, because they import `unpack` by name."""
-    entries.unpack = unpack_entry
+    """Call this before other cluster modules are imported, because they import these by name."""
+    entries.unpack, entries.with_time = unpack_entry, with_time
     from velocity.py.cluster.raft.versions import CODECS, Codec
 
     compressed = Codec(
