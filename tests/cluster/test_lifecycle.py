@@ -9,6 +9,7 @@ import json
 import socket
 import subprocess
 import sys
+import threading
 import time
 
 import pytest
@@ -122,36 +123,79 @@ def test_an_embedded_node_resumes_after_a_full_disk(tmp_path, number):
             assert watch.next(DEADLINE).id == "a"
             assert remote.update("a", {"$inc": {"n": 1}}) and jobs["a"]["n"] == 3
         seen.put("b", {})
+        assert any(each.name == "velocity-search" for each in threading.enumerate())
         other = cluster.join("n2", "n1")
         seen.put("c", {})
         eventually(lambda: len(other["seen"]) == 2)
         cluster.agree()
 
 
-@pytest.mark.parametrize("part", ["replicated", "eventual"])
-def test_a_node_resumes_in_the_middle_of_an_entry(tmp_path, part):
-    """The Raft log has space for the entry, but one engine of one node does not."""
+@pytest.fixture
+def pair(tmp_path):
+    """A client of n1, and n2. Only n2 runs in this process, so injected faults reach it alone."""
+    first, second = (f"127.0.0.1:{port}" for port in free_ports(2))
+    arguments = ["serve", "-d", tmp_path / "n1", "--node-id", "n1", "--listen", first]
+    process = Program([sys.executable, "-m", "velocity", *arguments], stdout=subprocess.PIPE)
+    try:
+        assert process.stdout.readline().startswith(b"ready")
+        cluster = velocity.ClusterConfig("n2", second, join=first)
+        with (
+            velocity.open(tmp_path / "n2", cluster=cluster, timeout=DEADLINE) as db,
+            velocity.connect(first, timeout=DEADLINE) as client,
+        ):
+            yield client, db
+    finally:
+        process.kill()
+        process.communicate()
 
-    def fill(point, path, to, done, error):
-        if point == "sync" and done and "/n2/journal/" in path and log.size > len(LARGE["data"]):
+
+@contextlib.contextmanager
+def disk_fills(when):
+    """Fill the disk at the first file operation for which `when(point, path, done)` is true."""
+
+    def watch(point, path, to, done, error):
+        if when(point, path, done):
             engine.fault_set("allocate", 0, errno.ENOSPC)
 
-    with Cluster(tmp_path, 1, timeout=DEADLINE, replication_factor=1) as cluster:
-        first, second = cluster.nodes["n1"], cluster.join("n2", "n1")
-        level = "strong" if part == "replicated" else "eventual"
-        jobs = first.create_collection("jobs", consistency=level)
-        handle, log = second["jobs"], second._backend.node._consensus.log
-        engine.file_watch(fill)
-        try:
-            with contextlib.suppress(UnavailableError):  # the fault reaches all nodes
-                jobs.put("large", LARGE)
-            assert f"/n2/{part}/" in eventually(lambda: second._backend.node.failure)
-        finally:
-            engine.file_watch(None)
-            engine.fault_clear()
-        eventually(lambda: first.health().ok and second.health().ok)
-        assert eventually(lambda: handle.get("large")).version == 1
-        cluster.agree()
+    engine.file_watch(watch)
+    try:
+        yield
+    finally:
+        engine.file_watch(None)
+        engine.fault_clear()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("level", "part"), [("strong", "replicated"), ("eventual", "eventual")])
+def test_a_node_resumes_in_the_middle_of_an_entry(pair, level, part):
+    """The Raft log has space for the entry, but the engine that applies it does not."""
+    client, db = pair
+    jobs, size = client.create_collection("jobs", consistency=level), 512 << 10
+    handle, node = db["jobs"], db._backend.node
+
+    def is_logged(point, path, done):
+        return point == "sync" and done and "/journal/" in path and node._consensus.log.size > size
+
+    with disk_fills(is_logged):
+        jobs.put("large", {"data": "x" * size})
+        assert f"/n2/{part}/" in eventually(lambda: node.failure)
+    eventually(lambda: db.health().ok)
+    assert eventually(lambda: handle.get("large")).version == 1
+    eventually(lambda: all(each.agrees for each in client.cluster.check()))
+
+
+@pytest.mark.slow
+def test_a_node_resumes_after_a_snapshot_has_filled_its_disk(pair, tmp_path):
+    client, db = pair
+    client.create_collection("jobs", consistency="strong").put("large", LARGE)
+    handle, node = db["jobs"], db._backend.node
+    with disk_fills(lambda point, path, done: "/replicated.new" in path):
+        node.request_resync("n2", 1)
+        assert "replicated.new" in eventually(lambda: node.failure)
+        eventually(lambda: not list((tmp_path / "n2").glob("*.new")))
+    eventually(lambda: db.health().ok)
+    assert handle["large"].version == 1
+    eventually(lambda: all(each.agrees for each in client.cluster.check()))
 
 
 def test_a_node_closes_while_its_disk_is_full(tmp_path):

@@ -43,6 +43,7 @@ class ManagedNode(Node):
         self.on_resume: Callable[[], object] = int
         self.closing = threading.Event()
         self._resuming = threading.Lock()
+        self._extra_threads: dict[str, Callable[[], None]] = {}  # started again on resuming
         self._space_poll, self._resumed_at = SPACE_POLL, -math.inf
         super().__init__(*args, **kwargs)
 
@@ -54,6 +55,10 @@ class ManagedNode(Node):
     def _start(self, cluster: Any, log: RaftLog, *args: Any) -> None:
         self._restart = partial(self._start_again, cluster, *args)
         super()._start(cluster, log, *args)
+
+    def start_thread(self, name: str, target: Callable[[], None]) -> None:
+        self._extra_threads[name] = target
+        super().start_thread(name, target)
 
     # --- closing ---
 
@@ -193,6 +198,9 @@ class ManagedNode(Node):
 
     def _start_threads(self, helper: Callable[[], None]) -> None:
         resumes, self.failure, self._stopped = self.failure, None, None
+        self._stopping.clear()
         if resumes:
             self.on_resume()
+        for name, target in self._extra_threads.items():
+            super().start_thread(name, target)
         super()._start_threads(helper)
