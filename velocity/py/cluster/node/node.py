@@ -241,8 +241,11 @@ class Node(Driver):
 
     @property
     def leader(self) -> str | None:
-        waiting = self.identity.joining or self.identity.restored
-        return None if self.failure or waiting else self._consensus.election.leader()
+        """The leader, or None if there is none or it has not accepted this node yet."""
+        if self.failure or self.identity.joining or self.identity.restored:
+            return None
+        leader = self._consensus.election.leader()
+        return leader if leader == self.name or leader in self.transport.accepted_by else None
 
     @property
     def term(self) -> int:

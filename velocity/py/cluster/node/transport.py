@@ -62,6 +62,7 @@ class Transport:
         self._negotiate, self._on_refused = negotiate, on_refused
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._connections: dict[str, _PeerConnection] = {}
+        self.accepted_by: set[str] = set()  # the peers that have ever accepted a handshake
 
     def set_peers(self, addresses: Mapping[str, Sequence[str]]) -> None:
         """Connect to exactly these peers. The addresses of each are tried in turn."""
@@ -129,6 +130,7 @@ class Transport:
         if answer.get("refused"):
             self._on_refused(answer)
             raise PeerRejectedError(answer["refused"])
+        self.accepted_by.add(connection.peer)
         return channel, self._negotiate(connection.peer, answer)
 
 
