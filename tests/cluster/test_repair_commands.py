@@ -13,8 +13,6 @@ import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
-from velocity.py.cluster.state.replica import ReplicaConfig  # noqa: E402
-from velocity.py.values.clock import fixed_time  # noqa: E402
 
 
 @pytest.fixture
@@ -51,16 +49,15 @@ def test_check_prints_lines_or_a_table(run, monkeypatch):
 
 
 def test_check_finds_a_diverged_node_and_resync_repairs_it(cluster, run, tmp_path):
-    stamp = cluster.nodes["n3"]["jobs"]["a"]._stamp
+    assert cluster.nodes["n3"]["jobs"]["a"]["n"] == 1
     run("transfer-leader", "n1")
     cluster.stop("n3")
     code, out, err = run("check", "--json")
     assert (code, statuses(out)) == (3, {"n1": "ok", "n2": "ok", "n3": "unreachable"})
     assert "could not be compared: n3" in err
 
-    with velocity.VelocityDB(ReplicaConfig(tmp_path / "n3/replicated")) as replica:
-        with fixed_time(stamp + 1):
-            replica["jobs"].put("a", {"n": 2})
+    with velocity.open(tmp_path / "n3/replicated") as replica:
+        replica["jobs"].put("a", {"n": 2})
     cluster.start("n3")
     eventually(lambda: statuses(run("check", "--json")[1])["n3"] == "diverged")
     code, _, err = run("check")

@@ -6,6 +6,7 @@ Raft instance that starts from the stored log and state, as after a crash.
 
 from __future__ import annotations
 
+import errno
 import logging
 import math
 import threading
@@ -18,7 +19,6 @@ from typing import Any
 from velocity._core.errors import DatabaseClosedError, StorageError
 from velocity._core.waiting import steady_clock
 from velocity.py.backends.embedded import engine_of
-from velocity.py.cluster.node.full_disk import discard_snapshots, is_disk_full, reload_state
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
@@ -30,6 +30,10 @@ HANDOVER_POLL = 0.005  # seconds
 # Seconds between two checks for space. The interval doubles if the disk fills again within RELAPSE
 # seconds, as it does when a snapshot is larger than the free space.
 SPACE_POLL, SPACE_POLL_MAX, RELAPSE = 0.5, 8.0, 60.0
+
+
+def is_disk_full(error: BaseException) -> bool:
+    return isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
 
 
 class ManagedNode(Node):
@@ -168,7 +172,7 @@ class ManagedNode(Node):
         self._space_poll = min(2 * self._space_poll, SPACE_POLL_MAX) if relapsed else SPACE_POLL
         while not self.fatal:
             try:
-                discard_snapshots(self.state)
+                self.state.discard_snapshots()
                 if self.closing.wait(self._space_poll) or self._try_to_resume():
                     return
             except Exception as error:
@@ -189,7 +193,7 @@ class ManagedNode(Node):
     def _start_again(self, cluster: Any, *args: Any) -> None:
         self._consensus.step_down()  # a late request to it must not append to the log
         self._log_store.sync()
-        reload_state(self.state)
+        self.state.reload()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._inbox.clear()

@@ -235,6 +235,14 @@ class EventualDatabase(VelocityDB):
         if numbers != before:
             self.own.put(NUMBERS, numbers)
 
+    def store_numbers(self) -> None:
+        """Record the collections that an interrupted `arrange` has created or dropped."""
+        for name in self.numbers:
+            if name not in self:
+                del self.backend.numbers[name]
+                self.backend.clock_records.pop(name, None)
+        self.own.put(NUMBERS, self.numbers)
+
     def _define(self, collection: DirectCollection, wanted: Metadata) -> None:
         """Set the schema and the indexes, even if documents violate them."""
         there = read_metadata(collection)

@@ -249,6 +249,24 @@ class DocumentStateMachine:
         for path in glob(f"{glob_escape(self._directory)}.[sc]*"):
             retry_interrupted(os.unlink, path)
 
+    def discard_snapshots(self) -> None:
+        """Also delete the directories of an installation that has failed."""
+        self.release_snapshot()
+        for directory in (self._directory, self.replica.directory):
+            shutil.rmtree(f"{directory}.new", ignore_errors=True)
+
+    def reload(self) -> None:
+        """Continue from the stored state, after an engine has rejected a batch for lack of space.
+
+        The engines are intact, but the state in memory may be ahead of them. Handles and change
+        streams stay valid.
+        """
+        self.replica.reopen()
+        self.eventual.store_numbers()
+        self.merger = Merger(self.eventual, self.name)
+        self._arranged = None
+        self._follow_catalog()
+
     def snapshot_sink(self) -> SnapshotSink:
         return SnapshotSink(f"{self._directory}.coming")
 

@@ -134,7 +134,7 @@ class Replica:
         start: int,
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
-        self._directory, self._on_applied = directory, applied
+        self.directory, self._on_applied = directory, applied
         self._config = ReplicaConfig(directory, **settings)
         self._whole: Backend | None = None
         self._time: tuple[int, float] | None = None  # the cluster's, and the steady clock's then
@@ -425,13 +425,21 @@ class Replica:
 
     def install(self, backup: str) -> None:
         """Replace the state with that of a backup, atomically with respect to crashes."""
-        stage(backup, self._directory, APPLIED)
+        stage(backup, self.directory, APPLIED)
+        self._replace_engine(swap)
+        remove_replaced(self.directory)
+
+    def reopen(self) -> None:
+        """Discard the state in memory, and load the stored one."""
+        self._replace_engine(remove_replaced)
+
+    def _replace_engine(self, prepare: Callable[[str], None]) -> None:
+        """Close the engine, prepare its directory, and open that. Reads wait and then repeat."""
         with self._swapping:
             self.db.close()
-            swap(self._directory)
+            prepare(self.directory)
             self._open()
             self._swaps += 1
-        remove_replaced(self._directory)
 
 
 @contextmanager

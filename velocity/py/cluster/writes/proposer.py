@@ -68,10 +68,11 @@ class Proposer:
         """
         timeout, size = self.timeout, self.config.quorum_size
         end = steady_clock() + timeout
+        waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`
         if holder is not None:
             self.node.writes.exempt(holder, message)
         reply = self.node.write(message, timeout)
-        if size and any(map(self.needs_extra_acks, written)):
+        if size and waits:
             self.node.await_acks(size, max(0.0, end - steady_clock()))
         return reply
 
