@@ -33,6 +33,7 @@ def test_quorum_reads_continue_without_a_leader(tmp_path, monkeypatch, capsys):
         for db in others:
             consensus = db._backend.node._consensus
             eventually(lambda it=consensus: it._SyncObj__raftElectionDeadline > it.clock() + 500)
+        cluster.nodes[leader]._backend.node._stop("it crashed")  # so that it does not hand over
         cluster.stop(leader)
         for db in others:
             assert db["quorum"]["a"]["n"] == 1

@@ -52,6 +52,7 @@ def test_check_finds_a_diverged_node_and_resync_repairs_it(cluster, run, tmp_pat
     assert cluster.nodes["n3"]["jobs"]["a"]["n"] == 1
     run("transfer-leader", "n1")
     cluster.stop("n3")
+    cluster.nodes["n1"]["jobs"].put("b", {})  # beyond the last position that n3 has reported
     code, out, err = run("check", "--json")
     assert (code, statuses(out)) == (3, {"n1": "ok", "n2": "ok", "n3": "unreachable"})
     assert "could not be compared: n3" in err

@@ -171,7 +171,8 @@ class ClusterAdmin:
 def _taken(name: str, address: str, member: dict[str, Any]) -> ConfigError:
     return ConfigError(
         f"cannot add node {name!r} at {address}: node {member['node_id']!r} is already a member at "
-        f"{member['address']}. Each node must have its own id and address"
+        f"{member['address']}. Each node must have its own id and address. If that member is gone "
+        f"for good, run `velocity cluster remove {member['node_id']}` first"
     )
 
 

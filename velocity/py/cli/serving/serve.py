@@ -185,6 +185,7 @@ def _run_node(options: argparse.Namespace, config: Config, address: str) -> int:
 
     Its removal is a success, so that a supervisor does not restart it.
     """
+    logging.getLogger("velocity").setLevel(logging.INFO)  # includes each new leader
     with _handling_signals() as signals, _web_ui(options, config) as page:
         with signals.exiting():  # joining a cluster can take long
             db = VelocityDB(config)

@@ -6,6 +6,7 @@ background.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -25,6 +26,12 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.wire.addresses import address_of
 
+logger = logging.getLogger("velocity")
+
+JOIN_ADVICE = (
+    "It keeps trying. A new cluster needs `velocity cluster init` on one node, and one that has "
+    "lost its majority for good needs `velocity cluster recover`"
+)
 PROBE_TIMEOUT = 0.5  # seconds
 LISTEN_TIME = 0.25  # seconds for which a new first node waits for members of an existing cluster
 SEARCH_INTERVAL = 0.5  # seconds between two attempts in the background
@@ -65,13 +72,16 @@ def _check_reachable(cluster: ClusterConfig) -> None:
 
 def _join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
     """Have this node added, retrying while no member can do that. Raises UnavailableError."""
-    deadline = steady_clock() + JOIN_TIMEOUTS * timeout
+    deadline, reported = steady_clock() + JOIN_TIMEOUTS * timeout, False
     while True:
         try:
             return _request_add(node, cluster, cluster.seeds, timeout)
-        except UnavailableError:
+        except UnavailableError as error:
             if steady_clock() > deadline:
                 raise
+            if not reported:
+                logger.warning("node %s cannot join yet: %s. %s", node.name, error, JOIN_ADVICE)
+                reported = True
         node.pause()
 
 

@@ -77,6 +77,7 @@ class Node(Driver):
         self._members_changed = threading.Condition()
         self._known_members: tuple[Members, Members] | None = None  # latest and committed
         self._next_compaction = 0.0
+        self._logged_term = 0  # the last term whose leader was logged
         self._mismatched: list[str] = []  # the peers in the last warning about checksums
         self._serving = True  # as of the last tick
         self.divergence: str | None = None  # why the replica cannot be trusted
@@ -493,6 +494,9 @@ class Node(Driver):
                 break
         if (self.members, self.replica.members) != self._known_members:
             self._update_peers()
+        if self._logged_term != self.term and self._consensus.leader is not None:
+            self._logged_term = self.term
+            logger.info("the leader of term %d is %s", self.term, self._consensus.leader)
         self._update_serving()
         self._compact_log()
 
@@ -518,7 +522,8 @@ class Node(Driver):
             self.writes.on_applied(batch, replies)
 
     def _on_error(self, error: Exception) -> None:
-        logger.error("node %s is stopping because of an error", self.name, exc_info=error)
+        trace = None if isinstance(error, ConfigError) else error
+        logger.error("node %s is stopping: %s", self.name, error, exc_info=trace)
         self.failure = (
             f"node {self.name!r} has stopped: {error}. Fix the cause and restart the node"
         )

@@ -29,7 +29,6 @@ class Sender:
         self._node, self._outbox = node, Outbox(node.state.merger)
         self._stopping = threading.Event()
         self._last_gc = 0.0
-        self._caught_up = False
         self._thread = threading.Thread(target=self._run, name="velocity-sender", daemon=True)
         self._thread.start()
 
@@ -62,28 +61,13 @@ class Sender:
 
     def _poll(self) -> None:
         self._outbox.wait(PERIOD_MAX)
-        if self._node.leader is not None and self._catch_up():
+        if self._node.leader is not None:
             self._send()
             while self._outbox.has_more() and not self._stopping.is_set():
                 self._send()
         if time.monotonic() > self._last_gc + GC_INTERVAL:
             self._node.state.merger.collect_garbage(self._node.state.members.all)
             self._last_gc = time.monotonic()
-
-    def _catch_up(self) -> bool:
-        """Whether the node has caught up since it started.
-
-        A node that was restored from an old image would otherwise send writes that were superseded.
-        """
-        if not self._caught_up:
-            try:
-                self._node.read_barrier(PROPOSAL_TIMEOUT)
-                self._caught_up = True
-            except DatabaseClosedError:
-                raise
-            except UnavailableError:
-                self._stopping.wait(PERIOD_MAX)
-        return self._caught_up
 
     def _send(self) -> None:
         call = self._node.state.pack_local_writes(self._outbox.pack)
