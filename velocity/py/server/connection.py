@@ -68,9 +68,9 @@ class ClientConnection(Channel):
 
     def send_buffered(self) -> None:
         if self._buffered:
-            buffered, self._buffered = self._buffered, bytearray()
+            buffered, self._buffered = memoryview(self._buffered), bytearray()
             with self._send_lock:
-                self.socket.sendall(buffered)
+                self.write(buffered)
             self.flush()
 
     def defer_reply(self) -> bool:
@@ -96,6 +96,15 @@ class ClientConnection(Channel):
 
     # --- any thread ---
 
+    def write(self, frames: bytes | memoryview) -> None:
+        """Stop sending after a failure: the client would read the next reply as part of this."""
+        try:
+            super().write(frames)
+        except OSError:
+            with contextlib.suppress(OSError):
+                self.socket.shutdown(socket.SHUT_WR)
+            raise
+
     def queue_reply(self, request: int, kind: int, payload: bytes) -> None:
         """Queue the reply to a deferred request for the next `flush`."""
         self._frames.append(framed(request, kind, payload))
@@ -120,7 +129,7 @@ class ClientConnection(Channel):
 
     def _finish(self, rest: bytes, count: int) -> None:
         with contextlib.suppress(OSError):
-            self.socket.sendall(rest)
+            self.write(rest)
         self._mark_sent(count)
         self.flush()
 
