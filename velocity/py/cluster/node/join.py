@@ -29,8 +29,8 @@ from velocity.py.wire.addresses import address_of
 logger = logging.getLogger("velocity")
 
 JOIN_ADVICE = (
-    "It keeps trying. A new cluster needs `velocity cluster init` on one node, and one that has "
-    "lost its majority for good needs `velocity cluster recover`"
+    "A new cluster needs `velocity cluster init` on one node, and one that has lost its majority "
+    "for good needs `velocity cluster recover`"
 )
 PROBE_TIMEOUT = 0.5  # seconds
 LISTEN_TIME = 0.25  # seconds for which a new first node waits for members of an existing cluster
@@ -77,10 +77,14 @@ def _join(node: Node, cluster: ClusterConfig, timeout: float) -> None:
         try:
             return _request_add(node, cluster, cluster.seeds, timeout)
         except UnavailableError as error:
+            problem = (
+                f"node {node.name!r} cannot join its cluster. {JOIN_ADVICE}. The last attempt, at "
+                f"{cluster.seeds[-1]}, failed with: {error}"
+            )
             if steady_clock() > deadline:
-                raise
+                raise UnavailableError(problem, error.outcome) from None
             if not reported:
-                logger.warning("node %s cannot join yet: %s. %s", node.name, error, JOIN_ADVICE)
+                logger.warning("%s", problem)
                 reported = True
         node.pause()
 
