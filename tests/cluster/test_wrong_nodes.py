@@ -124,3 +124,12 @@ def test_a_node_keeps_its_directory_when_the_working_directory_changes(tmp_path,
         monkeypatch.chdir("elsewhere")
         assert db.backup(tmp_path / "backup.vdb").documents == 1
     assert list((tmp_path / "elsewhere").iterdir()) == []
+
+
+@pytest.mark.parametrize("part", ["journal", "replicated"])
+def test_corrupt_node_is_told_to_rejoin(tmp_path, part):
+    with Cluster(tmp_path, 1) as cluster:
+        cluster.stop("n1")
+        (tmp_path / "n1" / part / "MANIFEST").write_bytes(b"")
+        with pytest.raises(velocity.CorruptionError, match="with an empty data directory"):
+            cluster.start("n1")

@@ -14,7 +14,13 @@ from operator import itemgetter
 from typing import Any
 
 from velocity._core.engine import CollectionBase
-from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError, SchemaError
+from velocity._core.errors import (
+    ConfigError,
+    ConsistencyError,
+    CorruptionError,
+    NotFoundError,
+    SchemaError,
+)
 from velocity.py.api.backend import Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -29,6 +35,7 @@ from velocity.py.cluster.node.join import enter_cluster
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.transport import serve_peer
+from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
@@ -51,6 +58,7 @@ REPLICA_SETTINGS = (
     "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
     "timeout",
 )  # fmt: skip
+_CORRUPT_NODE = f"If the other nodes are intact, no restore or repair is needed. {REPLACE_NODE}"
 
 
 class LocalCollection(DirectCollection):
@@ -87,8 +95,10 @@ class NodeBackend(EmbeddedBackend):
             listener = Listener(address_of(cluster.listen))
             try:
                 self.node = ManagedNode(cluster, directory, config.replication_factor, settings)
-            except BaseException:
+            except BaseException as error:
                 listener.socket.close()
+                if isinstance(error, CorruptionError) and REPLACE_NODE not in str(error):
+                    error.args = (f"{error}. {_CORRUPT_NODE}",)
                 raise
         except BaseException:
             super().close()
