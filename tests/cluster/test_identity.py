@@ -182,7 +182,12 @@ def test_restored_node_does_not_elect_a_leader_that_lacks_writes(servers):
 @pytest.mark.parametrize("style", ["join", "first", "peer"])
 def test_all_addresses_change(servers, style):
     servers.create(style)
-    servers.kill(*NAMES)
+    with servers.connect("n1") as db:  # n1 cannot be the next leader, whom the others must find
+        db.cluster.transfer_leadership("n2")
+        servers.kill("n1")
+    with servers.connect("n2") as db:
+        db["locks"].put("late", {})
+    servers.kill("n2", "n3")
     servers.addresses = {name: new_address() for name in NAMES}
     servers.launch(*reversed(NAMES))
     for name in NAMES:

@@ -50,16 +50,18 @@ class Peers:
         self._clock_samples: dict[str, deque[int]] = {}  # peer clock minus local clock, in ns
         self._handshakes: dict[str, Message] = {}  # of each peer's current connection
         self._configured = dict(cluster.peers)  # addresses from `peers` and `join`
-        self._reported: dict[str, str] = {}  # addresses from the member that added this node
+        self._reported: dict[str, str] = {}  # addresses from other members
 
     def hello(self, peer: str = "") -> Message:
         """Return the handshake that this node sends when it connects to a peer."""
         members = self._committed()
+        heard = {name: self._addresses_of(name, members) for name in list(self._handshakes)}
         return {
             "about": self.info,
             "cluster": members.cluster,
             "names": [] if members.cluster else sorted(members.all),
             "knows": members.directory_of(peer),
+            "addresses": {name: found[0] for name, found in heard.items() if found},
         }
 
     def negotiate_version(self, name: str, info: Message) -> int:
@@ -154,8 +156,15 @@ class Peers:
             )
 
     def record_handshake(self, hello: Message) -> None:
-        """Make an accepted connection the only one on which the peer's messages count."""
+        """Make an accepted connection the only one on which the peer's messages count.
+
+        The peer also introduces the members that it has heard from, in case they have moved.
+        """
         self._handshakes[hello["from"]] = hello
+        if isinstance(addresses := hello.get("addresses"), dict):
+            for name in self._committed().all:
+                if _is_address(addresses.get(name)):
+                    self._reported[name] = addresses[name]
 
     def is_current(self, hello: Message) -> bool:
         """Whether the connection with this handshake is still accepted."""
