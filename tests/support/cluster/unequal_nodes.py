@@ -102,7 +102,7 @@ def main(name, directory, addresses, odd):
         node = db._backend.node
         node.replica.history.check_serving = int  # the changes of a diverged node are read, too
         for _ in sys.stdin:
-            with node._apply_lock:  # documents may expire at any time
+            with node._apply_lock, node._drive_lock:  # entries are applied under either lock
                 state = node.replica.applied[0], contents_of(node.replica)
             print(json.dumps(state), flush=True)
 

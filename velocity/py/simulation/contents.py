@@ -51,7 +51,7 @@ def _describe(document: Document) -> str:
 
 
 def _history(collection: Collection) -> tuple[int, list[Any]]:
-    floor = 0
+    floor, cause = 0, ""
     for _ in range(HISTORY_ATTEMPTS):
         try:
             with collection.watch(since=floor) as watch:
@@ -64,8 +64,8 @@ def _history(collection: Collection) -> tuple[int, list[Any]]:
                     for event in iter(lambda: watch.next(0), None)
                 ]
         except HistoryLostError as error:
-            floor = max(floor, error.floor or 0)
-    raise InvariantViolation(f"the changes of {collection.name} cannot be read after {floor}")
+            floor, cause = max(floor, error.floor or 0), str(error)
+    raise InvariantViolation(f"the changes of {collection.name} cannot be read: {cause}")
 
 
 def compare(replicas: Mapping[str, Contents]) -> int:
