@@ -151,7 +151,7 @@ def test_first_node_stops_when_its_old_cluster_returns(servers):
     servers.kill("n2", "n3")
     servers.wipe("n1")
     servers.launch("n1")
-    eventually(lambda: servers.ask("n1", lambda db: db.create_collection("locks") is not None))
+    eventually(lambda: servers.ask("n1", lambda db: db.cluster.leader()))  # of its own cluster
     servers.launch("n2")
     eventually(lambda: "knows it as a member of an existing one" in servers.log("n1"))
     eventually(lambda: servers.ask("n1", lambda db: [db.list_collections()]) is None)

@@ -202,6 +202,7 @@ def test_simple_group_is_pushed_down_to_the_core():
 @pytest.mark.slow
 @settings(max_examples=250, deadline=None)
 @given(documents, documents, st.lists(plain_stages, max_size=4))
+@example([{"b": [[False], {}]}, {}], [], [{"$sort": {"b.0": 1}}])
 def test_pipelines_agree_with_the_naive_evaluator(db, contents, others, pipeline):
     first = {"$sort": {"_id": 1}}  # otherwise the order is unspecified
     stored = fill(db["c"], contents)

@@ -155,25 +155,30 @@ def unique(values):
     return list({order(value): value for value in reversed(values)}.values())[::-1]
 
 
-def ends(value, path):
-    """Return the values at a filter's path, with None for a missing one."""
+def ends(value, path, sorting=False):
+    """Return the values at a filter's path, with None for a missing one.
+
+    If a sort's path selects a list position, the other elements do not count as missing.
+    """
     if not path:
         return [value]
     first, _, rest = path.partition(".")
     if isinstance(value, dict):
-        return ends(value.get(first), rest)
+        return ends(value.get(first), rest, sorting)
     if not isinstance(value, list):
         return [None]
-    found = [end for item in value if isinstance(item, dict) for end in ends(item, path)]
+    objects = [item for item in value if isinstance(item, dict)]
+    found = []
     if first.isdigit() and int(first) < len(value):
-        found += ends(value[int(first)], rest)
-    return found or [None]
+        found = ends(value[int(first)], rest, sorting)
+        objects = [item for item in objects if first in item or not sorting]
+    return [end for item in objects for end in ends(item, path, sorting)] + found or [None]
 
 
 def sort_values(document, path):
     """Return the values that a sort compares. A list contributes its elements; [] sorts first."""
     values = []
-    for end in ends(document, path):
+    for end in ends(document, path, sorting=True):
         values += (end or [MISSING]) if isinstance(end, list) else [end]
     return values
 
