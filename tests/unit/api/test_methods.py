@@ -38,7 +38,6 @@ RELEASED_CALLS = {
 # be None unless it is used.
 RELEASED_FIELDS = {
     "ChangeEvent": "kind id document version sequence position",
-    "ClusterConfig": "node_id listen peers join metadata tls insecure",
     "Health": "ok checks",
     "IndexInfo": "name fields unique where multikey entries memory",
     "Member": "node_id address state role metadata trouble",
@@ -120,6 +119,19 @@ def test_results_have_only_the_released_fields(name):
 def test_only_released_settings_are_sent():
     with velocity.open() as db:
         assert set(HANDLERS["config"](db, None)) <= set(RELEASED_SETTINGS.split())
+
+
+def test_only_released_cluster_settings_are_sent(tmp_path):
+    pytest.importorskip("pysyncobj")
+    own, other = "127.0.0.1:7101", "127.0.0.1:7102"
+    cluster = velocity.ClusterConfig(
+        "n1", own, join=[own, other], advertise="localhost:7101", election_timeout=1
+    )
+    with velocity.open() as db:
+        db.config = velocity.Config(tmp_path, cluster=cluster)
+        sent = decoded(encoded(HANDLERS["config"](db, None)))["cluster"]
+    assert set(sent) == {"node_id", "listen", "peers", "join", "metadata", "tls", "insecure"}
+    assert sent["join"] == other
 
 
 def with_another_field(record):

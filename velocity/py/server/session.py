@@ -20,6 +20,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import common_scope
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backends.embedded import embedded_backend, engine_of
+from velocity.py.config.cluster import ClusterConfig
 from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import id_range
 from velocity.py.records.change_event import ChangeEvent
@@ -28,6 +29,7 @@ from velocity.py.server.watch_retention import retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
 WAIT_MAX = 1.0  # maximum seconds that a client's watch may block a thread
+RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"
 
 Position = tuple[int, int | None]  # sequence number, and position in the batch or None
 
@@ -77,6 +79,10 @@ def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     del settings["access"]
+    if isinstance(cluster := settings["cluster"], ClusterConfig):
+        # Clients of 0.1.0 reject any other field, and more than one join address.
+        released = {name: getattr(cluster, name) for name in RELEASED_CLUSTER_SETTINGS}
+        settings["cluster"] = {**released, "join": next(iter(cluster.seeds), None)}
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
     }
