@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import CorruptionError, StorageError, VelocityError
@@ -101,7 +102,8 @@ def _watch(a: Arguments, db: VelocityDB) -> None:
 
 def _memoize(a: Arguments, db: VelocityDB) -> None:
     id, result = a.id(), a.random.random()
-    db.memoize(ttl=1, collection=LOCKS)(lambda id: result)(id)
+    with suppress(KeyError):  # another call may have replaced the cached document
+        db.memoize(ttl=1, collection=LOCKS)(lambda id: result)(id)
 
 
 def _put_arrow(a: Arguments, db: VelocityDB) -> None:
