@@ -12,7 +12,7 @@ def test_unknown_settings_and_member_fields_are_ignored(tmp_path, monkeypatch):
 
     def later_config(*call):
         settings = config(*call)
-        return settings | {"later": 1, "cluster": vars(settings["cluster"]) | {"later": 2}}
+        return settings | {"later": 1, "cluster": settings["cluster"] | {"later": 2}}
 
     monkeypatch.setitem(HANDLERS, "config", later_config)
     monkeypatch.setitem(
