@@ -34,6 +34,7 @@ settings.register_profile(
 settings.load_profile("velocity")
 
 collect_ignore_glob = ["*/test_search*.py"] if "search" in EMBEDDED.lacks else []
+collect_ignore = [] if os.environ.get("VELOCITY_TEST_MONGODB") else ["mongodb"]
 
 # A wheel lacks the test-only extensions, so tests that need them are not collected against an
 # installed wheel. In a source tree they must be built, and their absence is an error.

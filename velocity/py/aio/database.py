@@ -326,6 +326,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         *,
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
+        shard: bool = True,
     ) -> AsyncCollection:
         """Create a collection and return it. See `VelocityDB.create_collection`."""
         made = await self._runner.wait(
@@ -334,6 +335,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             schema,
             consistency=consistency,
             if_not_exists=if_not_exists,
+            shard=shard,
         )
         return self._handle(made)
 

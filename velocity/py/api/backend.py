@@ -60,6 +60,7 @@ class Capabilities:
         watch: `Collection.watch` is supported.
         search: `Collection.search` is supported.
         backup: `VelocityDB.backup` is supported.
+        change_count: `Collection.change_count` is supported.
         reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
         writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.
     """
@@ -74,6 +75,7 @@ class Capabilities:
     backup: bool = True
     reads_may_wait: bool = True
     writes_may_wait: bool = True
+    change_count: bool = True
 
 
 def unsupported(feature: str) -> ConfigError:
@@ -368,6 +370,18 @@ class Backend(Protocol):
         """
 
     # --- optional ---
+
+    def create_unsharded_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        """Like `create_collection`, but keep the collection on one shard. By default, call it.
+
+        Args:
+            name: The name of the collection.
+            schema: Its schema, or None.
+            level: Its consistency level, or None for the database's default.
+        """
+        return self.create_collection(name, schema, level)
 
     def watch(
         self,

@@ -1170,9 +1170,19 @@ class Collection(MutableMapping[str, Any]):
     def _count(self, filter: Mapping[str, Any]) -> int:
         return len(self._backend.find(self, filter))
 
-    def _upsert_lock(self) -> AbstractContextManager[object]:
-        """Held from an upsert's last search to its insert."""
+    def _observed(self) -> tuple[Collection, Any]:
+        """Return a handle for searches, and the `expected` of a condition "unchanged" that fails if
+        their results are outdated. Call it before the searches."""
+        return self, self.change_count
+
+    def _upsert_lock(self) -> AbstractContextManager[object] | None:
+        """Held from an upsert's last search to its insert. None if the backend has no such lock."""
         return _upserting
+
+    @property
+    def _sharded(self) -> bool:
+        """False if the collection was kept on one shard of a sharded database."""
+        return True
 
     def _ids(self) -> list[str]:
         return list(self)

@@ -39,7 +39,7 @@ from velocity.py.api.transact import transact
 from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed import TypedCollection
 from velocity.py.backup.create import BackupReport
-from velocity.py.config.settings import Config, consistency_setting, seconds_setting
+from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.monitoring.metrics import Metrics
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
@@ -188,6 +188,7 @@ class VelocityDB:
         *,
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
+        shard: bool = True,
     ) -> Collection:
         """Create a collection and return it.
 
@@ -199,6 +200,8 @@ class VelocityDB:
             consistency: The collection's consistency level, which cannot be changed later. None
                 selects the database's `default_consistency`.
             if_not_exists: Return the collection if it already exists, instead of raising an error.
+            shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
+                one, which suits queues. It cannot be changed later, and other backends ignore it.
 
         Raises:
             DuplicateKeyError: The collection exists, and `if_not_exists` is False.
@@ -208,7 +211,9 @@ class VelocityDB:
         """
         requested = None if schema is None else schema_of(schema)
         level = None if consistency is None else consistency_setting("consistency", consistency)
-        if self._backend.create_collection(name, requested, level):
+        backend, shard = self._backend, flag_setting("shard", shard)
+        create = backend.create_collection if shard else backend.create_unsharded_collection
+        if create(name, requested, level):
             self._refresh_handle(name)
             return self.collection(name)
         if not if_not_exists:
@@ -266,12 +271,10 @@ class VelocityDB:
         while True:
             before = self._handles.get(name) if isinstance(name, str) else None
             try:
-                handle = self._backend.collection(name)
+                handle = self._traced(self._backend.collection(name))
             except NotFoundError as error:
                 self._suggest_name(error, name)
                 raise
-            if self._tracer is not None:
-                handle = ProxyCollection(handle, self._tracer.trace)
             with self._handles_lock:
                 known = self._handles.get(name)
                 if known is not None and _identity(known) == _identity(handle):
@@ -279,6 +282,9 @@ class VelocityDB:
                 if known is before:  # else another thread changed it, and either may be older
                     self._handles[name] = handle
                     return handle
+
+    def _traced(self, handle: Collection) -> Collection:
+        return handle if self._tracer is None else ProxyCollection(handle, self._tracer.trace)
 
     def _suggest_name(self, error: NotFoundError, name: str) -> None:
         """Add the nearest collection name to the message, unless a server has done so."""

@@ -7,6 +7,7 @@ timestamps are unchanged. After a conflict it retries.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -201,12 +202,14 @@ def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, str
     strict: insert only if the collection has not changed since the search. Otherwise concurrent
     writes are ordered after the upsert, so that constant writers cannot starve it.
     """
-    with collection._upsert_lock():
-        unchanged = "unchanged", collection, None, None, None, collection.change_count
-        if collection.find_one(filter) is not None:
+    lock = collection._upsert_lock()
+    with lock or nullcontext():
+        observed, expected = collection._observed()
+        unchanged = "unchanged", collection, None, None, None, expected
+        if observed.find_one(filter) is not None:
             return False
         try:
-            collection._backend.apply([unchanged, insert] if strict else [insert])
+            collection._backend.apply([unchanged, insert] if strict or lock is None else [insert])
         except ConflictError:
             return False
         except (DuplicateKeyError, UniqueError):

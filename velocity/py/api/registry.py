@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from importlib import import_module
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
@@ -18,6 +19,7 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
+from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
@@ -31,6 +33,7 @@ _SHARED = "velocity.py.shared.opening:open_shared"
 _NODE = "velocity.py.cluster.backend:NodeBackend"
 _OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
 _REMOTE = "velocity.py.client.remote:open_remote"
+_MONGODB = "velocity.py.mongodb.backend:MongoBackend"
 
 
 @dataclass(frozen=True)
@@ -102,7 +105,18 @@ def _velocity_url(url: str, options: ConnectOptions) -> Backend:
     return backend_for_addresses(addresses.split(","), options)
 
 
-_factories: dict[str, Factory] = {"velocity": _velocity_url}
+def _mongodb_url(url: str, options: ConnectOptions) -> Backend:
+    if find_spec("pymongo") is None:
+        raise ConfigError(missing_extra("the MongoDB backend", "pymongo", "mongodb"))
+    backend: Backend = _load(_MONGODB)(url, options)
+    return backend
+
+
+_factories: dict[str, Factory] = {
+    "velocity": _velocity_url,
+    "mongodb": _mongodb_url,
+    "mongodb+srv": _mongodb_url,
+}
 
 
 def register_backend(scheme: str, factory: Factory) -> None:

@@ -87,8 +87,8 @@ class Transaction:
         self._ended = ""  # the reason that it is no longer usable
         self._read: dict[tuple[str, str], _State] = {}  # first reads, for repeatability
         self._written: dict[str, dict[str, _State]] = {}
-        # Change counts at the first scan or count, each with its collection.
-        self._counts: dict[str, tuple[Collection, int]] = {}
+        # For each collection that was searched, the result of Collection._observed.
+        self._searched: dict[str, tuple[Collection, Any]] = {}
         self._ops: list[Op] = []
         self._scope: str | None = None  # of the collections used so far
         self._checked: Collection | None = None  # the last one whose scope was checked
@@ -126,8 +126,8 @@ class Transaction:
         self._check_active()
         self._ended = "has already been committed"
         ops: list[Op] = []
-        for handle, count in self._counts.values():
-            ops.append((self._search_check, handle, None, None, None, count))
+        for handle, expected in self._searched.values():
+            ops.append((self._search_check, handle, None, None, None, expected))
         for (name, id), state in self._read.items():
             stamp = 0 if state.document is None else state.document._stamp
             ops.append(("check", self._db._handle(name), id, None, None, stamp))
@@ -361,7 +361,7 @@ class Transaction:
             reverse: Iterate in descending order.
             limit: The maximum number of documents to return. None means no limit.
         """
-        handle = self._record_count(collection)
+        handle = self._observed(collection)
         count_max = checked_count("limit", limit)
         written = self._written.get(collection, {})
         own = {id: state.document for id, state in written.items()}
@@ -392,8 +392,7 @@ class Transaction:
             offset: The number of matching documents to skip.
             fields: The fields to return, as for `Collection.find`.
         """
-        self._record_count(collection)
-        handle = self._db.collection(collection)
+        handle = self._db._traced(self._observed(collection))
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
@@ -433,8 +432,7 @@ class Transaction:
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
         """
-        self._record_count(collection)
-        total = self._db.collection(collection).count(filter)
+        total = self._db._traced(self._observed(collection)).count(filter)
         written = self._written.get(collection)
         if written:
             compiled = Filter({} if filter is None else filter)
@@ -450,15 +448,13 @@ class Transaction:
         if self._ended:
             raise VelocityError(f"the transaction {self._ended}. Start a new one")
 
-    def _record_count(self, collection: str) -> Collection:
-        """Record the change count; call this before the read that it guards. An earlier count is
-        kept, since any change after it is a conflict anyway.
-        """
+    def _observed(self, collection: str) -> Collection:
+        """Return the handle for searches that the commit validates."""
         self._check_active()
         handle = self._handle(collection)
-        if collection not in self._counts:
-            self._counts[collection] = handle, handle.change_count
-        return handle
+        if collection not in self._searched:
+            self._searched[collection] = handle._observed()
+        return self._searched[collection][0]
 
     def _state(self, collection: str, id: str) -> _State:
         self._check_active()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -13,9 +13,11 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import (
     DatabaseClosedError,
     NotFoundError,
+    PermissionDeniedError,
     SchemaError,
     StorageError,
     UnavailableError,
+    UniqueError,
 )
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
@@ -23,7 +25,7 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.backends.storage import definitions, reads, writes
 from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.backends.storage.pending import definition_of, metadata_of
-from velocity.py.backends.storage.primitives import CatalogEntry, Storage
+from velocity.py.backends.storage.primitives import CatalogEntry, Record, Storage
 from velocity.py.backends.storage.stage import StagePool
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
@@ -164,6 +166,17 @@ class StorageBackend(Storage, Backend):
         """Make open scans fetch their pages again. Call it after a write that bypasses `apply`."""
         self._last_write = object()
 
+    def prepare_definition(self, collection: Collection, definition: bytes) -> None:
+        """Build the storage's indexes for a new definition. By default, do nothing.
+
+        It is called after the documents have been checked, and before the definition takes effect.
+        An exception cancels the change.
+
+        Args:
+            collection: The collection's handle.
+            definition: The encoded schema and indexes.
+        """
+
     # --- the catalog ---
 
     def list_collections(self) -> list[str]:
@@ -181,7 +194,7 @@ class StorageBackend(Storage, Backend):
             NotFoundError: The collection does not exist.
         """
         handle = self.collection_type(self, self._named(name))
-        with suppress(SchemaError):  # the next evolve reports it
+        with suppress(PermissionDeniedError, SchemaError, UniqueError):  # left to the next evolve
             definitions.fill(self, handle)  # finishes an evolve that was interrupted
         return handle
 
@@ -202,13 +215,18 @@ class StorageBackend(Storage, Backend):
             ConfigError: The schema has a unique field, and the backend does not support unique
                 indexes.
         """
+        return self.add_entry(name, *self._new_entry(name, schema, level))
+
+    def _new_entry(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> tuple[int, bytes]:
+        """Validate the arguments of `create_collection`, and return the level and the metadata."""
         self.check_open()
         metadata = evolve.first_metadata(schema)
         definitions.check_supported(self, metadata)
         with self._stages.stage() as stage:
             stage.collection(name, pack(metadata))  # validates both
-        level = level or self._config.default_consistency
-        return self.add_entry(name, level.level, pack(metadata))
+        return (level or self._config.default_consistency).level, pack(metadata)
 
     def drop_collection(self, name: str) -> None:
         """Drop a collection and its documents.
@@ -390,7 +408,7 @@ class StorageBackend(Storage, Backend):
         Raises:
             UnavailableError: The commit kept conflicting with concurrent writes until the timeout.
         """
-        return writes.apply(self, ops)[0]
+        return writes.apply(self, ops, self.commit)[0]
 
     def change_count(self, collection: Collection) -> int:
         """Return a number that increases with every write to a collection.
@@ -399,6 +417,16 @@ class StorageBackend(Storage, Backend):
             collection: The collection's handle.
         """
         return self.entry_of(collection).change_count
+
+    def _scanned(
+        self,
+        collection: Collection,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool,
+        page: Sequence[Record],
+    ) -> None:
+        """Called with each page that a scan fetches from the start of a range."""
 
     def _purge_if_due(self) -> None:
         if time.monotonic() >= self._next_purge:

@@ -94,12 +94,17 @@ def _install_checked(
         return None if own is None else _replaced(metadata, new)
 
     def withdraw(metadata: Metadata) -> Metadata | None:
-        return None if metadata.get(PENDING, {}).pop(token, None) is None else metadata
+        """Also withdraws the same definition of a process that has crashed."""
+        pending = metadata.get(PENDING, {})
+        others = {key: each for key, each in pending.items() if each["definition"] != new}
+        return {**metadata, PENDING: others} if token in pending else None
 
     if not _update(backend, collection, announce):
         return False
     try:
         _check_documents(collection.name, new, takewhile(undecided, pages(backend, collection)))
+        if undecided(None):
+            backend.prepare_definition(collection, new)
         return _update(backend, collection, install)
     except BaseException:
         with suppress(VelocityError):

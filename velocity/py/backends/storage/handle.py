@@ -58,7 +58,7 @@ class StorageCollection(CollectionHandle):
 
     def _write_if(self, op: Op) -> Document | None:
         try:
-            _, [change] = writes.apply(self._backend, [op])
+            _, [change] = writes.apply(self._backend, [op], self._backend.commit)
         except ConflictError:
             return None
         return make_documents(change.puts)[0]
@@ -73,5 +73,5 @@ class StorageCollection(CollectionHandle):
         with self._claiming:
             return super()._claim(*args, **kwargs)
 
-    def _upsert_lock(self) -> AbstractContextManager[object]:
+    def _upsert_lock(self) -> AbstractContextManager[object] | None:
         return self._backend.write_lock()

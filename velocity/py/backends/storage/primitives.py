@@ -118,6 +118,7 @@ class Change:
         deletes: The ids of the records to delete.
         stamp: If not 0, the change count becomes `max(change_count + 1, stamp)`.
         new_metadata: If not `None`, the collection's new metadata.
+        replaced: The records that `puts` and `deletes` replace, for a storage with indexes.
     """
 
     number: int
@@ -128,6 +129,7 @@ class Change:
     deletes: list[str] = field(default_factory=list)
     stamp: int = 0
     new_metadata: bytes | None = None
+    replaced: list[Record] = field(default_factory=list)
 
     def holds(self, entry: CatalogEntry | None, stamps: Mapping[str, int]) -> bool:
         """Return whether all conditions hold.

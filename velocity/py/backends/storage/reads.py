@@ -84,6 +84,7 @@ class StorageScan(PagedScan):
         self._last_write = self._backend._last_write
         rest = pages(self._backend, self._collection, self._low, self._high, self._reverse, size)
         records = next(rest, [])
+        self._backend._scanned(self._collection, self._low, self._high, self._reverse, records)
         self._expires = min((each.expires for each in records if each.expires), default=sys.maxsize)
         items = [each.id for each in records] if self._ids else make_documents(records)
         return items, bool(records)

@@ -8,7 +8,7 @@ repeated under the storage's write lock.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext
 from itertools import count
 from typing import TYPE_CHECKING, Any
@@ -29,10 +29,12 @@ if TYPE_CHECKING:
 
 ATTEMPTS_MIN = 10  # before the timeout may end a batch that keeps conflicting
 
-_ON_COLLECTION = ("unchanged", "unwritten")  # conditions on the change count
+ON_COLLECTION = ("unchanged", "unwritten")  # conditions on the change count
 
 
-def apply(backend: StorageBackend, ops: Iterable[Op]) -> tuple[list[int], list[Change]]:
+def apply(
+    backend: StorageBackend, ops: Iterable[Op], commit: Callable[[list[Change]], bool]
+) -> tuple[list[int], list[Change]]:
     """Return the result of each operation, and what was committed."""
     backend.check_open()
     with backend._stages.stage() as stage:
@@ -47,7 +49,7 @@ def apply(backend: StorageBackend, ops: Iterable[Op]) -> tuple[list[int], list[C
             try:
                 with backend.write_lock() if attempt else nullcontext():
                     results, changes = _evaluate(backend, stage, batch)
-                    if backend.commit(changes):
+                    if commit(changes):
                         return results, changes
             finally:
                 backend.invalidate_scans()
@@ -82,7 +84,7 @@ def _evaluate(
     touched: dict[int, tuple[Collection, dict[str, None]]] = {}
     for kind, collection, id, *_ in batch:
         _, ids = touched.setdefault(collection._number, (collection, {}))
-        if id is not None and kind not in _ON_COLLECTION:
+        if id is not None and kind not in ON_COLLECTION:
             ids[id] = None
     parts = {}
     for number, (collection, ids) in touched.items():
@@ -117,7 +119,7 @@ class _Part:
     def staged_op(self, op: Op) -> tuple[str, CollectionBase, str | None, Any, Any, int | None]:
         """Translate the expected stamp into one that holds in the stage only if it holds here."""
         kind, _, id, fields, ttl, expected = op
-        if kind in _ON_COLLECTION:
+        if kind in ON_COLLECTION:
             self._max_change_count = self.entry.change_count
             holds = expected == self.entry.change_count
             kind, expected = "unchanged", self._staged.change_count + (not holds)
@@ -144,7 +146,9 @@ class _Part:
                     created = self._live[id].created  # from a clock that is ahead of this one
                 fields = document.to_dict()
                 change.puts.append(Record(id, fields, document.version, created, stamp, expires))
-        if change.puts or change.deletes:
+        written = (*change.deletes, *(record.id for record in change.puts))
+        change.replaced = [self._stored[id] for id in written if id in self._stored]
+        if written:
             change.stamp = stamp
         # The change count is at least the stamp of every record that has been deleted.
         if change.max_change_count is None and any(not stamps[each.id] for each in change.puts):

@@ -1,0 +1,28 @@
+"""Tests on real MongoDB servers. `make test-sharded` runs them."""
+
+from __future__ import annotations
+
+import pytest
+
+import velocity
+from support.mongodb import TIMEOUT, new_database
+
+
+@pytest.fixture
+def url():
+    """The URL of an empty database in the shared sharded cluster."""
+    with new_database() as url:
+        yield url
+
+
+@pytest.fixture
+def db(url):
+    with velocity.connect(url, timeout=TIMEOUT) as db:
+        yield db
+
+
+@pytest.fixture
+def other(url):
+    """A second client of `db`."""
+    with velocity.connect(url, timeout=TIMEOUT) as db:
+        yield db

@@ -1,0 +1,1 @@
+"""The MongoDB backend. docs/internals/mongodb.md describes its layout and its protocols."""

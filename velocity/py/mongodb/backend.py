@@ -1,0 +1,218 @@
+"""MongoBackend: the storage primitives and queries on MongoDB."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
+from typing import Any, cast
+
+from pymongo.client_session import ClientSession
+
+from velocity._core.document import Document
+from velocity._core.engine import make_documents
+from velocity._core.errors import PermissionDeniedError
+from velocity.py.api.backend import Capabilities, Op, unsupported
+from velocity.py.api.collection import Collection
+from velocity.py.api.registry import ConnectOptions
+from velocity.py.backends.storage import reads, writes
+from velocity.py.backends.storage.backend import StorageBackend
+from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.embedded.metadata import unpack
+from velocity.py.language.arguments import sort_of
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb import commit, ddl, queries, transactions
+from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.connection import Connection
+from velocity.py.mongodb.definition import identity, indexes_of
+from velocity.py.mongodb.handle import MongoCollection
+from velocity.py.mongodb.layout import id_range
+from velocity.py.mongodb.rules import RulesCache
+from velocity.py.mongodb.searches import Count, Find, Searches
+from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.unique import UniqueKeys
+from velocity.py.records.enums import Consistency
+from velocity.py.schema.definition import Schema
+from velocity.py.values.equality import copied
+
+
+class MongoBackend(StorageBackend):
+    """A database in a MongoDB replica set or sharded cluster.
+
+    It keeps no change counts, because all writes of a collection would conflict on them. A
+    transaction repeats its searches when it commits instead.
+    """
+
+    capabilities = Capabilities(
+        change_count=False, search=False, explain=False, watch=False, backup=False
+    )
+    collection_type = MongoCollection
+
+    def __init__(self, url: str, options: ConnectOptions) -> None:
+        super().__init__(options)
+        self.connection = Connection(url, options)
+        self.definitions = Catalog(self.connection)
+        self.rules = RulesCache(options.default)
+
+    def __str__(self) -> str:
+        return f"{self.connection.location!r}, {'closed' if self.closed else 'open'}"
+
+    def disconnect(self) -> None:
+        self.connection.close()
+        self.rules.clear()
+
+    def source(self, number: int) -> Source:
+        """Return a collection with its cached definition."""
+        self.check_open()
+        return Source(self.connection, self.definitions, self.definitions.cached(number))
+
+    # --- the catalog ---
+
+    def catalog(self) -> Iterable[CatalogEntry]:
+        return [definition.entry for definition in self.definitions.all()]
+
+    def catalog_entry(self, name: str) -> CatalogEntry | None:
+        definition = self.definitions.named(name)
+        return None if definition is None else definition.entry
+
+    def add_entry(self, name: str, level: int, metadata: bytes) -> bool:
+        return self.definitions.create(name, level, metadata, sharded=True)
+
+    def create_unsharded_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        return self.definitions.create(name, *self._new_entry(name, schema, level), sharded=False)
+
+    def remove_entry(self, number: int) -> bool:
+        self.definitions.sweep()
+        return self.definitions.drop(number)
+
+    def _named(self, name: str) -> CatalogEntry:
+        entry = super()._named(name)
+        with suppress(PermissionDeniedError):  # defaults are filled in only behind the fence
+            self.definitions.settle(self.definitions.cached(entry.number))
+        return entry
+
+    def prepare_definition(self, collection: Collection, definition: bytes) -> None:
+        source, new = self.source(collection._number), indexes_of(unpack(definition))
+        current = source.definition
+        with self.definitions.using(current):
+            ddl.create_indexes(self.connection, current.stored_name, new)
+        built = {identity(index) for index in indexes_of(current.unpacked) if index.unique}
+        missing = {identity(index): index for index in new if index.unique}
+        tokens = {each: token for each, token in current.key_tokens.items() if each not in built}
+        if by_token := {token: missing[each] for each, token in tokens.items() if each in missing}:
+            for page in reads.pages(self, collection):
+                work = partial(_record_keys, source, UniqueKeys(self._stages, by_token), page)
+                limit = transactions.time_limit(self.connection, len(page) * len(by_token))
+                transactions.run(self.connection, work, limit)
+
+    # --- reads ---
+
+    def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
+        source = self.source(collection._number)
+        for id in ids:
+            Document(id, {})  # raises SchemaError for an invalid id
+        found = {record.id: record for record in reads.live(source.read(list(dict.fromkeys(ids))))}
+        documents = iter(make_documents([found[id] for id in ids if id in found]))
+        return [next(documents) if id in found else None for id in ids]
+
+    def read_records(self, number: int, ids: Sequence[str]) -> Iterable[Record]:
+        return self.source(number).read(ids)
+
+    def scan_records(
+        self, number: int, low: bytes, high: bytes | None, reverse: bool, limit: int
+    ) -> Sequence[Record]:
+        return self.source(number).page(low, high, reverse, limit)
+
+    def count_records(self, number: int, now: int) -> int:
+        return queries.count(self.source(number), {})
+
+    def find(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any],
+        sort: Any = None,
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> list[Document]:
+        order, began = sort_of(sort), time.monotonic()
+        records = queries.find(self.source(collection._number), filter, order, skip, limit)
+        if (searches := _searches_of(collection)) is not None:
+            searches.append(Find(filter, order, skip, limit, records, time.monotonic() - began))
+        return make_documents(records)
+
+    def count(self, collection: Collection, filter: Mapping[str, Any]) -> int:
+        began = time.monotonic()
+        total = queries.count(self.source(collection._number), filter)
+        if (searches := _searches_of(collection)) is not None:
+            searches.append(Count(copied(filter), total, time.monotonic() - began))
+        return total
+
+    def _scanned(
+        self,
+        collection: Collection,
+        low: bytes,
+        high: bytes | None,
+        reverse: bool,
+        page: Sequence[Record],
+    ) -> None:
+        if (searches := _searches_of(collection)) is not None:
+            order = ((ID, -1 if reverse else 1),)
+            searches.append(Find({ID: id_range(low, high)}, order, 0, len(page) or 1, page, 0.0))
+
+    def change_count(self, collection: Collection) -> int:
+        raise unsupported("change_count")
+
+    # --- writes ---
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        searches: dict[int, Searches] = {}
+
+        def without_searches() -> Iterator[Op]:
+            for op in ops:
+                kind, collection, *_, expected = op
+                if kind in writes.ON_COLLECTION:
+                    searches.setdefault(collection._number, []).extend(cast(Searches, expected))
+                    op = kind, collection, None, None, None, 0
+                yield op
+
+        return writes.apply(self, without_searches(), partial(self._commit, searches))[0]
+
+    def commit(self, changes: Sequence[Change]) -> bool:
+        [change, *others] = changes
+        if others or change.stamps or change.new_metadata is None:
+            return self._commit({}, changes)
+        old = self.definitions.cached(change.number)
+        return old.metadata == change.metadata and self.definitions.redefine(
+            old, change.new_metadata
+        )
+
+    def _commit(self, searches: Mapping[int, Searches], changes: Sequence[Change]) -> bool:
+        parts = [(self.source(change.number), change) for change in changes]
+        if any(source.definition.metadata != change.metadata for source, change in parts):
+            return False
+        return commit.commit(self._stages, parts, searches)
+
+    def purge(self, now: int) -> None:
+        """Do nothing, because a TTL index removes expired documents."""
+
+    def write_lock(self) -> AbstractContextManager[object]:
+        """Return no lock: it would not exclude other clients, and would add up timeouts."""
+        return nullcontext()
+
+
+def _searches_of(collection: Collection) -> Searches | None:
+    return collection._searches if isinstance(collection, MongoCollection) else None
+
+
+def _record_keys(
+    source: Source, keys: UniqueKeys, page: Sequence[Record], session: ClientSession
+) -> bool:
+    """Record the keys of existing documents for a new unique index."""
+    source = source._replace(session=session)
+    records = reads.live(source.read([record.id for record in page]))
+    if duplicate := keys.acquire(source, keys.of(records), records):
+        duplicate.raise_for_build(source.definition.name)
+    return True

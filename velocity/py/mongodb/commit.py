@@ -1,0 +1,125 @@
+"""Commits the changes of a batch atomically and serializably.
+
+MongoDB transactions have snapshot isolation, which detects only conflicts between writes. So a
+commit also writes each document that it has only read, repeats its searches, and, if there are any,
+writes the catalog entries of its collections.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from pymongo import DeleteOne, ReplaceOne, UpdateOne
+from pymongo.client_session import ClientSession
+
+from velocity._core.errors import ConflictError
+from velocity.py.backends.storage.primitives import Change
+from velocity.py.backends.storage.stage import StagePool
+from velocity.py.mongodb import transactions
+from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.layout import encode_record
+from velocity.py.mongodb.searches import Searches
+from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.unique import UniqueKeys, release
+
+
+class _Part:
+    """The conditions and writes in one collection."""
+
+    def __init__(self, stages: StagePool, source: Source, change: Change) -> None:
+        self.source, self.change = source, change
+        self.unique = UniqueKeys(stages, source.definition.unique_indexes)
+        self.acquired, self.released = self.unique.changed_by(change)
+
+    @property
+    def writes_elsewhere(self) -> bool:
+        return bool(self.acquired or self.released or self.change.new_metadata)
+
+    def write(self, session: ClientSession) -> bool:
+        source, change = self.source._replace(session=session), self.change
+        if not write_documents(source, change, only_read(change)):
+            return False
+        release(source, self.released)
+        if duplicate := self.unique.acquire(source, self.acquired, change.puts):
+            duplicate.raise_for_write(source.definition.name)
+        metadata = change.new_metadata
+        return metadata is None or source.catalog.annotate(source.definition, metadata, session)
+
+
+def commit(
+    stages: StagePool, changes: Sequence[tuple[Source, Change]], searches: Mapping[int, Searches]
+) -> bool:
+    """Apply changes. Return False if a document or a definition has changed since it was read.
+
+    Raises ConflictError if the result of a search, by collection number, has changed.
+    """
+    parts = [_Part(stages, source, change) for source, change in changes]
+    documents = sum(len(part.change.stamps) for part in parts)
+    if documents <= 1 and not searches and not any(part.writes_elsewhere for part in parts):
+        return all(write_documents(part.source, part.change, []) for part in parts)
+
+    def work(session: ClientSession) -> bool:
+        if searches and not validate_searches([part.source for part in parts], searches, session):
+            return False
+        return all(part.write(session) for part in parts)
+
+    connection = parts[0].source.connection
+    repeated = sum(search.seconds for each in searches.values() for search in each)
+    seconds = transactions.time_limit(connection, documents) + 2 * repeated
+    return transactions.run(connection, work, seconds)
+
+
+def validate_searches(
+    sources: Sequence[Source], searches: Mapping[int, Searches], session: ClientSession
+) -> bool:
+    """Raise ConflictError unless the searches hold. Return False if a collection was dropped."""
+    if not sources[0].catalog.lock([source.definition.number for source in sources], session):
+        return False
+    for source in sources:
+        inside = source._replace(session=session)
+        if not all(each.holds(inside) for each in searches.get(source.definition.number, ())):
+            raise ConflictError(
+                f"collection {source.definition.name!r} was changed by a concurrent write"
+            )
+    return True
+
+
+def only_read(change: Change) -> list[str]:
+    """Return the ids that a change has conditions on, but does not write."""
+    written = {*change.deletes, *(record.id for record in change.puts)}
+    return [id for id in change.stamps if id not in written]
+
+
+def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bool:
+    """Write the documents of a change, and lock others. Return whether all conditions held."""
+    generation, stamps = source.definition.generation, change.stamps
+
+    def unchanged(id: str) -> dict[str, Any]:
+        return {"_id": id, "_v.m": stamps[id]}
+
+    puts = [encode_record(record, generation) for record in change.puts]
+    absent = [id for id in locked if not stamps[id]]
+    inserts = [each for each in puts if not stamps[each["_id"]]]
+    inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]
+    lock = {"$inc": {"_v.l": 1}, "$set": {"_v.g": generation}}
+    others: list[Any] = [
+        *(ReplaceOne(unchanged(each["_id"]), each) for each in puts if stamps[each["_id"]]),
+        *(UpdateOne(unchanged(id), lock) for id in locked if stamps[id]),
+        *(DeleteOne(unchanged(id)) for id in change.deletes),
+        *(DeleteOne({"_id": id}) for id in absent),
+    ]
+    try:
+        # Ordered writes would take a round trip from the router for each change of shard.
+        if inserts:
+            with source.call(writes=True):
+                source.documents.insert_many(inserts, ordered=False, session=source.session)
+        if not others:
+            return True
+        with source.call(writes=True):
+            result = source.documents.bulk_write(others, ordered=False, session=source.session)
+    except RejectedError as error:
+        if error.code not in (DUPLICATE_KEY, VALIDATION_FAILED):
+            raise
+        return False
+    return result.matched_count + result.deleted_count == len(others)

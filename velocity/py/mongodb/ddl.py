@@ -1,0 +1,109 @@
+"""Creates, alters and drops the MongoDB collections that store one of ours."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from typing import Any
+
+from velocity.py.mongodb.connection import Connection
+from velocity.py.mongodb.definition import INDEX_PREFIX, Definition, keys_name, stored_index
+from velocity.py.mongodb.errors import INDEX_NOT_FOUND, NAMESPACE_EXISTS, RejectedError
+from velocity.py.mongodb.layout import Stored
+from velocity.py.records.index_info import IndexDefinition
+
+TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
+TOMBSTONE_ATTEMPTS = 100
+
+
+def create_documents(connection: Connection, definition: Definition) -> None:
+    options = {"changeStreamPreAndPostImages": {"enabled": True}, **_validator(definition)}
+    _run(connection, {"create": definition.stored_name, **options})
+    _prepare(connection, definition.stored_name, "_v.x", definition.sharded)
+
+
+def create_keys(connection: Connection, definition: Definition) -> None:
+    """Create the collection for the keys of unique indexes, unless it exists."""
+    _prepare(connection, keys_name(definition.stored_name), "x", definition.sharded)
+
+
+def create_indexes(
+    connection: Connection, stored_name: str, indexes: Iterable[IndexDefinition]
+) -> None:
+    """Build those of the indexes that do not exist."""
+    specifications = {
+        index.name: {"name": index.name, "key": index.keys}
+        | ({"partialFilterExpression": index.partial} if index.partial else {})
+        for index in filter(None, map(stored_index, indexes))
+    }
+    if specifications:
+        command = {"createIndexes": stored_name, "indexes": list(specifications.values())}
+        connection.command(command, math.inf)
+
+
+def check_alterable(connection: Connection, definition: Definition) -> None:
+    """Raise PermissionDeniedError if `enforce` would."""
+    _run(connection, {"collMod": definition.stored_name})
+
+
+def enforce(connection: Connection, definition: Definition) -> None:
+    """Make the server reject the writers of earlier generations, and drop obsolete indexes."""
+    name = definition.stored_name
+    _run(connection, {"collMod": name, **_validator(definition)})
+    needed = {index.name for index in filter(None, map(stored_index, definition.indexes))}
+    with connection.call():
+        existing = [index["name"] for index in connection.collection(name).list_indexes()]
+    for index in existing:
+        if index.startswith(INDEX_PREFIX) and index not in needed:
+            _run(connection, {"dropIndexes": name, "index": index}, tolerated=INDEX_NOT_FOUND)
+
+
+def delete_keys(connection: Connection, stored_name: str, tokens: list[int]) -> None:
+    """Delete the keys of unique indexes that no longer exist."""
+    with connection.call(math.inf, writes=True):
+        connection.collection(keys_name(stored_name)).delete_many({"index": {"$in": tokens}})
+
+
+def drop(connection: Connection, stored_name: str) -> None:
+    for name in (keys_name(stored_name), stored_name):
+        _run(connection, {"drop": name})
+
+
+def replace_with_tombstone(connection: Connection, stored_name: str, catalog: str) -> None:
+    """Drop a collection, and leave a view that fails all reads and writes.
+
+    Without it, a write through an old handle would create the collection again and succeed.
+    """
+    failing = [{"$limit": 1}, {"$replaceWith": "$dropped_collection"}]
+    view = {"create": stored_name, "viewOn": catalog, "pipeline": failing}
+    for _ in range(TOMBSTONE_ATTEMPTS - 1):
+        drop(connection, stored_name)
+        if _run(connection, view, tolerated=NAMESPACE_EXISTS):
+            return
+    drop(connection, stored_name)
+    _run(connection, view)
+
+
+def _validator(definition: Definition) -> Stored:
+    return {"validator": {"_v.g": {"$gte": definition.generation}}}
+
+
+def _prepare(connection: Connection, name: str, expiry_path: str, sharded: bool) -> None:
+    index = {"name": "expiry", "key": {expiry_path: 1}, "expireAfterSeconds": 0, "sparse": True}
+    _run(connection, {"createIndexes": name, "indexes": [index]})
+    if sharded:
+        namespace = f"{connection.database.name}.{name}"
+        _run(connection, {"shardCollection": namespace, "key": {"_id": "hashed"}}, admin=True)
+
+
+def _run(
+    connection: Connection, command: dict[str, Any], tolerated: int = 0, admin: bool = False
+) -> bool:
+    """Run a command. Return False if it fails with the tolerated error code."""
+    try:
+        connection.command(command, max(connection.timeout, TIMEOUT_MIN), admin)
+    except RejectedError as error:
+        if error.code != tolerated:
+            raise
+        return False
+    return True

@@ -1,0 +1,124 @@
+"""Definition: a collection's entry in the catalog, and the MongoDB indexes that it implies."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import takewhile
+from typing import Any, NamedTuple
+
+from velocity.py.backends.storage.pending import PENDING, metadata_of
+from velocity.py.backends.storage.primitives import CatalogEntry
+from velocity.py.embedded.indexes import definition_of
+from velocity.py.embedded.metadata import Metadata, pack, unpack
+from velocity.py.mongodb.layout import Stored, encode_path, has_position
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexDefinition
+
+INDEX_PREFIX = "velocity_"
+
+
+class StoredIndex(NamedTuple):
+    """The MongoDB index that serves the queries of one of ours. It enforces nothing."""
+
+    keys: Stored
+    partial: Stored
+
+    @property
+    def name(self) -> str:
+        return INDEX_PREFIX + _digest(self._asdict())
+
+
+@dataclass(frozen=True)
+class Definition:
+    """One state of a collection's definition.
+
+    Attributes:
+        name: The collection's name.
+        number: Its identity, which is random.
+        stored_name: The name of the MongoDB collection with its documents.
+        level: Its consistency level.
+        sharded: Whether it is spread over the shards.
+        metadata: Its schema and indexes, encoded as in the embedded engine.
+        generation: Increases with each change of the definition. The server rejects the writes of
+            clients that know only an earlier one.
+        applying: The time in seconds at which the definition was changed, or 0 once the server
+            enforces it.
+        key_tokens: For the `identity` of each unique index, the number that its keys carry.
+    """
+
+    name: str
+    number: int
+    stored_name: str
+    level: int
+    sharded: bool
+    metadata: bytes
+    generation: int
+    applying: float
+    key_tokens: dict[str, int]
+
+    @property
+    def entry(self) -> CatalogEntry:
+        return CatalogEntry(self.name, self.number, self.level, self.metadata, 0)
+
+    @property
+    def is_strong(self) -> bool:
+        """Whether reads must observe every acknowledged write."""
+        return self.level >= Consistency.QUORUM.level
+
+    @cached_property
+    def unpacked(self) -> Metadata:
+        return metadata_of(self.entry)
+
+    @cached_property
+    def indexes(self) -> list[IndexDefinition]:
+        """The collection's indexes, followed by those of its pending definitions."""
+        pending = [unpack(each["definition"]) for each in self.unpacked.get(PENDING, {}).values()]
+        return [index for each in (self.unpacked, *pending) for index in indexes_of(each)]
+
+    @cached_property
+    def unique_indexes(self) -> dict[int, IndexDefinition]:
+        """The unique indexes that writes must maintain, by the token of their keys."""
+        unique = (index for index in reversed(self.indexes) if index.unique)
+        return {self.key_tokens[identity(index)]: index for index in unique}
+
+
+def keys_name(stored_name: str) -> str:
+    """Return the name of the MongoDB collection with the keys of a collection's unique indexes."""
+    return f"{stored_name}.keys"
+
+
+def indexes_of(metadata: Metadata) -> list[IndexDefinition]:
+    return [definition_of(each) for each in metadata.get("indexes", ())]
+
+
+def identity(index: IndexDefinition) -> str:
+    """Return a string that is equal for indexes with the same entries."""
+    return _digest({"fields": index.fields, "where": index.where})
+
+
+def stored_index(index: IndexDefinition) -> StoredIndex | None:
+    """Return the MongoDB index for one of ours, or None if no query could use it.
+
+    It may cover more documents, because MongoDB supports fewer conditions in partial indexes.
+    """
+    fields = takewhile(lambda field: not has_position(field[0]), index.fields)
+    keys = {encode_path(path): direction for path, direction in fields}
+    partial = {
+        encode_path(path): condition
+        for path, condition in (index.where or {}).items()
+        if not path.startswith("$") and not has_position(path) and _is_equality(condition)
+    }
+    return StoredIndex(keys, partial) if keys else None
+
+
+def _is_equality(condition: Any) -> bool:
+    is_list = isinstance(condition, Mapping) and list(condition) == ["$in"]
+    values = condition["$in"] if is_list else [condition]
+    return bool(values) and all(type(value) in (str, int, bool) for value in values)
+
+
+def _digest(fields: Metadata) -> str:
+    return hashlib.sha256(pack(fields)).hexdigest()[:24]

@@ -1,0 +1,158 @@
+"""MongoCollection: a collection's handle, which writes in one round trip where it can."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from velocity._core.document import Document
+from velocity._core.engine import CASResult
+from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.foreign import Fields, TimeToLive
+from velocity.py.api import filtered_writes
+from velocity.py.api.collection import Collection, Level
+from velocity.py.api.swap import Swap
+from velocity.py.backends.storage.handle import StorageCollection
+from velocity.py.language.arguments import sort_of
+from velocity.py.mongodb import claims
+from velocity.py.mongodb.edits import Unsuitable
+from velocity.py.mongodb.errors import BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.searches import Searches
+from velocity.py.mongodb.single import SingleWrites
+from velocity.py.mongodb.source import Source
+from velocity.py.records.results import CASRequest
+
+if TYPE_CHECKING:
+    from velocity.py.mongodb.backend import MongoBackend
+
+T = TypeVar("T")
+
+
+class MongoCollection(StorageCollection):
+    """The handle of a collection in MongoDB."""
+
+    _backend: MongoBackend
+    _searches: Searches | None = None  # on a transaction's handle, its searches so far
+
+    @property
+    def _source(self) -> Source:
+        return self._backend.source(self._number)
+
+    @property
+    def _stale(self) -> bool:
+        self._backend.check_open()
+        return not self._backend.definitions.is_leased(self._number) and super()._stale
+
+    @property
+    def _sharded(self) -> bool:
+        return self._source.definition.sharded or not self._backend.connection.is_sharded
+
+    def _observed(self) -> tuple[Collection, Any]:
+        handle = MongoCollection(self._backend, self._source.definition.entry)
+        handle._searches = []
+        return handle, handle._searches
+
+    def _upsert_lock(self) -> None:
+        return None
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        return self._backend.count(self, filter)
+
+    # --- writes of one document ---
+
+    def _either(self, direct: Callable[[SingleWrites], T], general: Callable[[], T]) -> T:
+        """Try a direct write. If it declines or fails without effect, take the general path."""
+        source = self._source
+        rules = self._backend.rules.get(source.definition)
+        try:
+            if not rules.is_pending:
+                return direct(SingleWrites(source, rules))
+        except (Unsuitable, SchemaError, NotFoundError):
+            pass  # the cached definition may be outdated
+        except RejectedError as error:
+            if error.code not in (BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED):
+                raise
+        finally:
+            self._backend.invalidate_scans()
+        return general()
+
+    def _write_one(
+        self, kind: str, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
+    ) -> int:
+        self._check_level(consistency, True)
+        return self._either(
+            lambda writes: writes.write(kind, id, fields, ttl),
+            lambda: Collection._write_one(self, kind, id, fields, ttl, None),
+        )
+
+    def _apply_operators(
+        self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
+    ) -> int:
+        def general() -> int:
+            return filtered_writes.apply_operators(self, id, operators, ttl, array_filters)
+
+        if array_filters is not None:
+            return general()
+        return self._either(lambda writes: writes.apply_operators(id, operators, ttl), general)
+
+    def _rewrite(
+        self,
+        document: Document,
+        fields: Mapping[str, Any],
+        ttl: TimeToLive | None = None,
+        merge: bool = False,
+    ) -> Document | None:
+        whole = {**document.to_dict(), **fields} if merge else fields
+        return self._either(
+            lambda writes: writes.rewrite(document, whole, ttl),
+            lambda: Collection._rewrite(self, document, whole, ttl),
+        )
+
+    def compare_and_swap(
+        self,
+        id: str | CASRequest,
+        expected: Fields | None = None,
+        value: Fields | None = None,
+        expected_version: int | None = None,
+        replace: bool = False,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> CASResult:
+        """See `Collection.compare_and_swap`."""
+
+        def direct(writes: SingleWrites) -> CASResult:
+            if not isinstance(id, str):
+                raise Unsuitable
+            swap = Swap(expected, value, expected_version, replace, self._backend.default)
+            return writes.compare_and_swap(id, swap, replace, ttl)
+
+        self._check_level(consistency, True)
+        arguments = id, expected, value, expected_version, replace, ttl
+        return self._either(direct, lambda: Collection.compare_and_swap(self, *arguments))
+
+    def _claim(
+        self,
+        filter: Any,
+        changes: Any,
+        sort: Any,
+        upsert: bool,
+        return_new: bool,
+        ttl: TimeToLive | None = None,
+        array_filters: Any = None,
+    ) -> Document | None:
+        def direct(writes: SingleWrites) -> Document | None:
+            if not return_new or array_filters is not None:
+                raise Unsuitable
+            claimed = claims.claim(writes, self._plain_filter(filter), sort_of(sort), changes, ttl)
+            if claimed is None and upsert:
+                raise Unsuitable
+            return claimed
+
+        arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
+        return self._either(direct, lambda: filtered_writes.claim(self, *arguments))
+
+    def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        return self._either(
+            lambda writes: claims.take(writes, filter, sort_of(sort)),
+            lambda: filtered_writes.take(self, filter, sort),
+        )

@@ -1,0 +1,174 @@
+"""The layout of a document in MongoDB: `{_id: id, ...fields, _v: metadata}`.
+
+The metadata has these fields. Times are in nanoseconds since the Unix epoch.
+
+    v  version          g  the generation of the definition that the last writer enforced
+    c  creation time    z  for each field with times outside UTC, their offsets in microseconds
+    m  commit timestamp l  a counter that transactions increment to lock the document
+    e  expiry time      t  a random number by which a conditional update recognises its result
+    x  expiry as a date, for the TTL index
+
+A transaction locks an absent id by inserting and deleting a document that has only `g`.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Mapping
+from datetime import datetime, timedelta, timezone
+from functools import lru_cache
+from typing import Any
+
+from bson import Int64, Timestamp
+
+from velocity._core.errors import CorruptionError
+from velocity.py.backends.storage.primitives import Record
+
+Stored = dict[str, Any]
+Zones = dict[str, list[int] | None]
+
+_MICROSECOND = timedelta(microseconds=1)
+_YEAR_ONE = datetime(1, 1, 1, tzinfo=timezone.utc)
+_BIAS = timedelta(days=2) // _MICROSECOND  # an offset can put an instant before year 1
+_UNCHANGED = frozenset({str, int, float, bool, bytes, type(None)})
+_CODE_POINTS = range(0x110000)
+_SURROGATES = range(0xD800, 0xE000)
+
+
+@lru_cache(maxsize=4096)
+def encode_name(name: str) -> str:
+    """Escape a field name that MongoDB would interpret, as `~` and its UTF-8 in hexadecimal."""
+    special = name in ("", "_id", "_v") or name[0] in "$~" or "." in name or "\0" in name
+    return "~" + name.encode().hex() if special else name
+
+
+def decode_name(name: str) -> str:
+    return bytes.fromhex(name[1:]).decode() if name[0] == "~" else name
+
+
+def encode_path(path: str) -> str:
+    """Encode the dotted path of a query, in which a leading `_id` is the document's id."""
+    first, *rest = path.split(".")
+    return ".".join([first if first == "_id" else encode_name(first), *map(encode_name, rest)])
+
+
+def has_position(path: str) -> bool:
+    """Whether a path may index a list. MongoDB resolves such paths differently."""
+    return any(part.isdigit() for part in path.split("."))
+
+
+def encode_value(value: Any, offsets: list[int] | None = None) -> Any:
+    """Encode a plain value, and append the UTC offset of each time in it to `offsets`.
+
+    A BSON date has only milliseconds. So a time is stored as a BSON timestamp that counts
+    microseconds, which also sorts after all other types, as our times do.
+    """
+    if type(value) in _UNCHANGED:
+        return value
+    if isinstance(value, datetime):
+        if offsets is not None:
+            offsets.append((value.utcoffset() or timedelta()) // _MICROSECOND)
+        return Timestamp(*divmod((value - _YEAR_ONE) // _MICROSECOND + _BIAS, 1 << 32))
+    if isinstance(value, Mapping):
+        return {encode_name(name): encode_value(each, offsets) for name, each in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [encode_value(each, offsets) for each in value]
+    raise TypeError(f"{type(value).__name__} is not a plain value")
+
+
+def decode_value(value: Any, offsets: Iterator[int] = iter(())) -> Any:  # noqa: B008
+    """Decode a stored value. Times for which `offsets` has no item are in UTC."""
+    kind = type(value)
+    if kind in _UNCHANGED:
+        return value
+    if kind is Int64:
+        return int(value)
+    if kind is dict:
+        return {decode_name(name): decode_value(each, offsets) for name, each in value.items()}
+    if kind is list:
+        return [decode_value(each, offsets) for each in value]
+    if kind is not Timestamp:
+        raise TypeError(f"unexpected type {kind.__name__}")
+    offset = next(offsets, 0)
+    local = _YEAR_ONE + ((value.time << 32 | value.inc) - _BIAS + offset) * _MICROSECOND
+    return local.replace(tzinfo=timezone(offset * _MICROSECOND)) if offset else local
+
+
+def encode_fields(fields: Mapping[str, Any]) -> tuple[Stored, Zones]:
+    """Return the stored fields, and the offsets of each that has times, or None for UTC."""
+    stored: Stored = {}
+    zones: Zones = {}
+    for name, value in fields.items():
+        name = encode_name(name)
+        if type(value) in _UNCHANGED:
+            stored[name] = value
+            continue
+        offsets: list[int] = []
+        stored[name] = encode_value(value, offsets)
+        if offsets:
+            zones[name] = offsets if any(offsets) else None
+    return stored, zones
+
+
+def encode_expiry(expires: int) -> Stored:
+    if not expires:
+        return {}
+    return {"e": expires, "x": datetime.fromtimestamp(expires // 10**9 + 1, timezone.utc)}
+
+
+def encode_record(record: Record, generation: int) -> Stored:
+    id, fields, version, created, stamp, expires = record
+    stored, zones = encode_fields(fields)
+    metadata = {"v": version, "c": created, "m": stamp, "g": generation, **encode_expiry(expires)}
+    if any(zones.values()):
+        metadata["z"] = zones
+    return {"_id": id, **stored, "_v": metadata}
+
+
+def decode_record(stored: Mapping[str, Any]) -> Record:
+    """Decode a stored document. Raises CorruptionError if another program has written it."""
+    try:
+        metadata = stored["_v"]
+        zones = metadata.get("z") or {}
+        fields = {
+            decode_name(name): value
+            if type(value) in _UNCHANGED
+            else decode_value(value, iter(zones.get(name) or ()))
+            for name, value in stored.items()
+            if name != "_id" and name != "_v"
+        }
+        times = int(metadata["c"]), int(metadata["m"]), int(metadata.get("e", 0))
+        return Record(stored["_id"], fields, int(metadata["v"]), *times)
+    except (AttributeError, LookupError, OverflowError, TypeError, ValueError) as error:
+        raise CorruptionError(
+            f"cannot read document {stored.get('_id')!r:.80}: it was not written by VelocityDB "
+            f"({type(error).__name__}: {error})"
+        ) from None
+
+
+def unexpired(now: int) -> Stored:
+    """Return the query for documents that have not expired. The TTL index removes them late."""
+    return {"_v.e": {"$not": {"$lte": now}}}
+
+
+def id_range(low: bytes, high: bytes | None) -> Stored:
+    """Return the condition for `low <= id < high`, whose bounds need not be valid UTF-8."""
+    first, end = _ceiling(low), None if high is None else _ceiling(high)
+    if first is None:
+        return {"$in": []}
+    return {"$gte": first} if end is None else {"$gte": first, "$lt": end}
+
+
+def _ceiling(bound: bytes) -> str | None:
+    """Return the lowest string whose UTF-8 is at least `bound`, or None if there is none."""
+    try:
+        return bound.decode()
+    except UnicodeDecodeError as error:
+        head, tail = bound[: error.start].decode(), bound[error.start :]
+    while True:
+        point = bisect_left(_CODE_POINTS, tail, key=lambda n: chr(n).encode(errors="surrogatepass"))
+        if point in _CODE_POINTS:
+            return head + chr(_SURROGATES.stop if point in _SURROGATES else point)
+        if not head:
+            return None
+        head, tail = head[:-1], head[-1].encode() + b"\xff"

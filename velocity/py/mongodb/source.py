@@ -1,0 +1,77 @@
+"""Source: reads the stored documents of one collection, at its consistency level."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+from pymongo.client_session import ClientSession
+
+from velocity.py.backends.storage.primitives import Record
+from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.connection import Connection, StoredCollection
+from velocity.py.mongodb.definition import Definition, keys_name
+from velocity.py.mongodb.layout import decode_record, id_range, unexpired
+
+IDS_MAX = 1000  # in one query
+
+
+class Source(NamedTuple):
+    """A collection as one call sees it. With a session, it is part of that MongoDB transaction."""
+
+    connection: Connection
+    catalog: Catalog
+    definition: Definition
+    session: ClientSession | None = None
+
+    @property
+    def documents(self) -> StoredCollection:
+        """The documents, for writes and for reads of any number of them."""
+        concern = "snapshot" if self.definition.is_strong else "majority"
+        return self.connection.collection(self.definition.stored_name, concern)
+
+    @property
+    def keys(self) -> StoredCollection:
+        return self.connection.collection(keys_name(self.definition.stored_name))
+
+    @contextmanager
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> Iterator[None]:
+        """Like `Connection.call`. Raises NotFoundError if the collection was dropped."""
+        if self.session is not None:
+            seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
+        with self.catalog.using(self.definition), self.connection.call(seconds, writes=writes):
+            yield
+
+    def read(self, ids: Sequence[str]) -> list[Record]:
+        """Return the records with these ids, including expired ones, in any order."""
+        if len(ids) == 1:
+            record = self.read_one(ids[0])
+            return [] if record is None else [record]
+        records: list[Record] = []
+        for at in range(0, len(ids) or 1, IDS_MAX):
+            some = ids[at : at + IDS_MAX]
+            with self.call(math.inf):
+                found = self.documents.find(
+                    {"_id": {"$in": some}}, batch_size=len(some) + 1, session=self.session
+                )
+                records += map(decode_record, found)
+        return records
+
+    def read_one(self, id: str) -> Record | None:
+        """Return a record, even if it has expired. MongoDB can linearize the read of only one."""
+        concern = "linearizable" if self.definition.is_strong else "majority"
+        with self.call():
+            documents = self.connection.collection(self.definition.stored_name, concern)
+            stored = documents.find_one({"_id": id}, session=self.session)
+        return None if stored is None else decode_record(stored)
+
+    def page(self, low: bytes, high: bytes | None, reverse: bool, limit: int) -> list[Record]:
+        """Return the first live records of an id range, as many as fit in one reply."""
+        query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
+        with self.call(math.inf):
+            order = [("_id", -1 if reverse else 1)]
+            found = self.documents.find(query, sort=order, limit=-limit, session=self.session)
+            return list(map(decode_record, found))
