@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
@@ -20,21 +19,22 @@ from velocity.py.backends.storage import reads, writes
 from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.embedded.metadata import unpack
+from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
-from velocity.py.language.id_field import ID
-from velocity.py.mongodb import commit, ddl, queries, transactions
+from velocity.py.mongodb import commit, ddl, loading, queries, transactions
+from velocity.py.mongodb.admin import MongoAdmin
 from velocity.py.mongodb.catalog import Catalog
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import identity, indexes_of
 from velocity.py.mongodb.handle import MongoCollection
-from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.rules import RulesCache
-from velocity.py.mongodb.searches import Count, Find, Searches
+from velocity.py.mongodb.searches import Searches
 from velocity.py.mongodb.source import Source
 from velocity.py.mongodb.unique import UniqueKeys
+from velocity.py.mongodb.watch import Watches
+from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
-from velocity.py.values.equality import copied
 
 
 class MongoBackend(StorageBackend):
@@ -44,9 +44,7 @@ class MongoBackend(StorageBackend):
     transaction repeats its searches when it commits instead.
     """
 
-    capabilities = Capabilities(
-        change_count=False, search=False, explain=False, watch=False, backup=False
-    )
+    capabilities = Capabilities(change_count=False, search=False)
     collection_type = MongoCollection
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
@@ -54,11 +52,14 @@ class MongoBackend(StorageBackend):
         self.connection = Connection(url, options)
         self.definitions = Catalog(self.connection)
         self.rules = RulesCache(options.default)
+        self.watches = Watches()
+        self.admin = MongoAdmin(self)
 
     def __str__(self) -> str:
         return f"{self.connection.location!r}, {'closed' if self.closed else 'open'}"
 
     def disconnect(self) -> None:
+        self.watches.close()
         self.connection.close()
         self.rules.clear()
 
@@ -137,18 +138,7 @@ class MongoBackend(StorageBackend):
         skip: int = 0,
         limit: int | None = None,
     ) -> list[Document]:
-        order, began = sort_of(sort), time.monotonic()
-        records = queries.find(self.source(collection._number), filter, order, skip, limit)
-        if (searches := _searches_of(collection)) is not None:
-            searches.append(Find(filter, order, skip, limit, records, time.monotonic() - began))
-        return make_documents(records)
-
-    def count(self, collection: Collection, filter: Mapping[str, Any]) -> int:
-        began = time.monotonic()
-        total = queries.count(self.source(collection._number), filter)
-        if (searches := _searches_of(collection)) is not None:
-            searches.append(Count(copied(filter), total, time.monotonic() - began))
-        return total
+        return _handle(collection)._matching(filter, sort_of(sort), skip, limit)
 
     def _scanned(
         self,
@@ -158,9 +148,15 @@ class MongoBackend(StorageBackend):
         reverse: bool,
         page: Sequence[Record],
     ) -> None:
-        if (searches := _searches_of(collection)) is not None:
-            order = ((ID, -1 if reverse else 1),)
-            searches.append(Find({ID: id_range(low, high)}, order, 0, len(page) or 1, page, 0.0))
+        _handle(collection)._scanned(low, high, reverse, page)
+
+    def watch(
+        self,
+        collection: Collection,
+        filter: Mapping[str, Any] | None,
+        since: int | ChangeEvent | None,
+    ) -> Watch:
+        return self.watches.open(self.source(collection._number), filter, since)
 
     def change_count(self, collection: Collection) -> int:
         raise unsupported("change_count")
@@ -179,6 +175,9 @@ class MongoBackend(StorageBackend):
                 yield op
 
         return writes.apply(self, without_searches(), partial(self._commit, searches))[0]
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        loading.load(self, collection, documents)
 
     def commit(self, changes: Sequence[Change]) -> bool:
         [change, *others] = changes
@@ -203,8 +202,8 @@ class MongoBackend(StorageBackend):
         return nullcontext()
 
 
-def _searches_of(collection: Collection) -> Searches | None:
-    return collection._searches if isinstance(collection, MongoCollection) else None
+def _handle(collection: Collection) -> MongoCollection:
+    return cast(MongoCollection, collection)
 
 
 def _record_keys(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
@@ -12,31 +12,19 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.swap import Swap
-from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import claims
 from velocity.py.mongodb.edits import Unsuitable
 from velocity.py.mongodb.errors import BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
-from velocity.py.mongodb.searches import Searches
+from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.single import SingleWrites
-from velocity.py.mongodb.source import Source
 from velocity.py.records.results import CASRequest
-
-if TYPE_CHECKING:
-    from velocity.py.mongodb.backend import MongoBackend
 
 T = TypeVar("T")
 
 
-class MongoCollection(StorageCollection):
+class MongoCollection(QueryingCollection):
     """The handle of a collection in MongoDB."""
-
-    _backend: MongoBackend
-    _searches: Searches | None = None  # on a transaction's handle, its searches so far
-
-    @property
-    def _source(self) -> Source:
-        return self._backend.source(self._number)
 
     @property
     def _stale(self) -> bool:
@@ -54,9 +42,6 @@ class MongoCollection(StorageCollection):
 
     def _upsert_lock(self) -> None:
         return None
-
-    def _count(self, filter: Mapping[str, Any]) -> int:
-        return self._backend.count(self, filter)
 
     # --- writes of one document ---
 

@@ -1,0 +1,1 @@
+"""The same program on the embedded engine and on a sharded MongoDB."""
