@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo test test-all conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo test test-all test-sharded conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -38,6 +38,10 @@ $(VENV)/.test: $(VENV)/.base
 
 $(VENV)/.cluster: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[cluster]")
+	@touch $@
+
+$(VENV)/.mongodb: $(VENV)/.base
+	@$(call quietly,$(INSTALL) ".[mongodb]")
 	@touch $@
 
 $(VENV)/.dev: $(VENV)/.test
@@ -70,6 +74,9 @@ demo: build
 cluster-demo: build $(VENV)/.cluster
 	@$(PY) -m examples.cluster $(ARGS)
 
+sharded-demo: build $(VENV)/.mongodb
+	@tools/with-mongodb.sh $(PY) -m examples.sharded $(ARGS)
+
 # The tests that are not marked slow, each in half of its storage modes and cases.
 test: build $(VENV)/.test
 	$(PYTEST) --modes=some $(ARGS)
@@ -78,6 +85,12 @@ test: build $(VENV)/.test
 test-all: build $(VENV)/.test
 	$(PYTEST) $(ARGS)
 	$(MAKE) conformance
+
+# The MongoDB backend's own tests, then the conformance suite, on a real sharded cluster.
+SHARDED := PYTHONPATH=tests tools/with-mongodb.sh $(PY) -m support.mongodb $(PYTEST)
+test-sharded: build $(VENV)/.test $(VENV)/.mongodb
+	$(SHARDED) tests/mongodb $(ARGS)
+	$(SHARDED) tests/conformance tests/colonyos --backend=mongodb $(CONFORMANCE_ARGS) $(ARGS)
 
 # The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
 BACKENDS ?= traced served shared sqlite strong quorum eventual strong-client quorum-client eventual-client

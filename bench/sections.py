@@ -20,7 +20,7 @@ from bench.queries import claims
 from bench.queries import measure as queries_workload
 from bench.queries import table as queries_table
 from bench.workloads.cache import libraries
-from bench.workloads.cluster import clusters
+from bench.workloads.cluster import clusters, mongodb
 from bench.workloads.columns import columns
 from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
 from bench.workloads.processes import read_only, served
@@ -189,6 +189,13 @@ def columnar_export(options: argparse.Namespace) -> Section:
     return Section(samples, text, peers=package_versions(*columns.PEERS))
 
 
+def sharded_mongodb(options: argparse.Namespace) -> Section:
+    block_s = options.block_ms / 400
+    results = mongodb.measure_mongodb(options.documents, options.rounds, block_s, options.dir)
+    peers = [program_version("mongod"), *package_versions("pymongo")]
+    return Section(results, mongodb.mongodb_tables(results), peers=peers)
+
+
 def colonyos(options: argparse.Namespace) -> Section:
     with temporary_directory(options.dir) as folder:
         rounds = max(2, options.rounds // 4)
@@ -214,6 +221,7 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "served": shared_and_served,
     "read-only": read_only_processes,
     "cluster": cluster,
+    "mongodb": sharded_mongodb,
     "backups": full_backups,
     "latency": tail_latency,
     "space": space_usage,

@@ -9,6 +9,7 @@ from bench.harness.baselines import plain_documents
 from bench.harness.data import Uniform
 from bench.harness.timing import WrongAnswerError, run_block
 from bench.peers.registry import UNAVAILABLE, variants_of
+from bench.workloads.cluster import mongodb
 from bench.workloads.documents.reads import plain_read
 
 SMALL = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5"]
@@ -40,6 +41,7 @@ EXPECTED = {
         "| Plain TCP | TLS | Ratio |",
         "| Failover: ",
     ],
+    "mongodb": ["| `compare_and_swap` |", "unordered `insert_many`", "A scan peaks at"],
     "backups": ["| Backup under write load |", "of its throughput"],
     "latency": ["while loading 2,000 documents", "| Compactions |"],
     "space": ["| 90% deleted | hybrid |", "| VelocityDB `memory-only` |"],
@@ -62,6 +64,8 @@ CHARTS = {"peers", "queries", "served"}
 
 @pytest.mark.parametrize("section", report.SECTIONS)
 def test_section_is_printed_and_written(tmp_path, capsys, section):
+    if section == "mongodb" and not mongodb.is_installed():
+        pytest.skip("requires mongod, mongos and pymongo")
     path, samples = tmp_path / "page.md", tmp_path / "samples.json"
     path.write_text("\n".join([*page.marks(page.MACHINE), *page.marks(section)]))
     sizes = [*SMALL, "--load", "2000", "--quiet", "0.1", "--stores", *STORES]

@@ -1,1 +1,1 @@
-"""A cluster of three nodes, compared with etcd."""
+"""Clusters: three nodes compared with etcd, and the MongoDB backend compared with pymongo."""
