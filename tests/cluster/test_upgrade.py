@@ -43,6 +43,15 @@ def test_the_fields_to_return_are_not_in_the_log(tmp_path):
     assert [b"fields" in each for each in claims] == [False, False]
 
 
+def test_documents_are_loaded_only_once_all_nodes_support_it(tmp_path):
+    nodes = Cluster(tmp_path, timeout=DEADLINE)  # without n3, the log keeps protocol version 1
+    with nodes.start("n1") as db, nodes.start("n2"):
+        jobs = db.create_collection("jobs", consistency="strong")
+        jobs.put("a", {})
+        with pytest.raises(velocity.ConfigError, match="Finish the upgrade of the cluster"):
+            db._backend.load(jobs, [jobs["a"]])
+
+
 @pytest.mark.slow
 def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
     with counted(tmp_path) as (nodes, counting):

@@ -132,6 +132,13 @@ class Engine:
         """
     def apply_sequenced(self, ops: Iterable[tuple[Any, ...]]) -> int:
         """Like `apply`, but return the batch's sequence number, or 0 if there is no log."""
+    def load(
+        self,
+        collection: CollectionBase,
+        documents: Iterable[Document],
+        ops: Iterable[tuple[Any, ...]] = (),
+    ) -> None:
+        """Store documents with their versions and times, in one batch that begins with `ops`."""
     def flush(self) -> None: ...
     def compact(self) -> int: ...
     def stats(self) -> dict[str, Any]: ...
@@ -727,6 +734,11 @@ def make_documents(
     Raises:
         SchemaError: An id is invalid, or a field has a value that documents cannot hold.
     """
+
+def records_of(
+    documents: Iterable[Document],
+) -> list[tuple[str, dict[str, Any], int, int, int, int]]:
+    """Invert make_documents. Raises SchemaError for a document that no database has stored."""
 
 def coalesce_changes(changes: Iterable[Any], found: dict[str, Document]) -> tuple[int, int, int]:
     """Record the latest document of each id in `found`. Return the growth in documents and in

@@ -47,6 +47,7 @@ NOT_COMPARED = {
     "slow_queries": "reports timings",
     "commit": "is part of the protocol; transaction sends it",
     "expire": "is part of the protocol; a cluster's leader sends it",
+    "load": "is part of the protocol; copy sends it",
     "read_backup": "is part of the protocol; backup sends it",
     "scan_bounds": "is part of the protocol; scan sends it",
     "scan_page": "is part of the protocol; scan sends it",

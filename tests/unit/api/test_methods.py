@@ -33,6 +33,7 @@ RELEASED_CALLS = {
         slow_queries stats transact _apply _backup _begin_backup _cluster _collection _config
         _create_collection _expire""",
 }
+NEWER_CALLS = {Target.COLLECTION: {"_load"}, Target.DATABASE: set()}
 
 # Its clients reject any other field. A new counter belongs in Stats.extra, and a new setting must
 # be None unless it is used.
@@ -89,7 +90,7 @@ def test_a_row_describes_its_method(name):
 def test_the_protocol_has_exactly_the_released_calls(target):
     """A new wire name is a change of the protocol, which is made here on purpose."""
     served = {wire for wire, method in WIRE_METHODS.items() if method.target is target}
-    assert served == set(RELEASED_CALLS[target].split())
+    assert served == {*RELEASED_CALLS[target].split(), *NEWER_CALLS[target]}
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -382,6 +382,25 @@ class Backend(Protocol):
             level: Its consistency level, or None for the database's default.
         """
         return self.create_collection(name, schema, level)
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        """Store documents of another database as they are. By default, raise `ConfigError`.
+
+        Each replaces the document with its id, and keeps its version, its creation and modification
+        times and its expiry. One that has expired only deletes. The schema is neither checked nor
+        applied, but indexes and change streams are maintained. The call is idempotent and need not
+        be atomic: after an error, any of the documents may have been stored.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            documents: Documents that were read from a database. Of several with one id, the last
+                one is stored.
+
+        Raises:
+            SchemaError: A document cannot be stored or indexed, or has no version.
+            UniqueError: A document violates a unique index.
+        """
+        raise unsupported("load")
 
     def watch(
         self,

@@ -174,6 +174,7 @@ _TABLE = (
     Method(_DB, "transaction", None, _WRITE, atomic=True),
     Method(_DB, "commit", "_apply", _WRITE, internal=True),
     Method(_COLLECTION, "validate", "_fitted", _READ, internal=True),
+    Method(_COLLECTION, "load", "_load", _WRITE, internal=True),
     Method(_DB, "query", "query", _READ),
     Method(_DB, "memoize", None, _WRITE),
     # Administration

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
@@ -201,6 +201,9 @@ class EmbeddedBackend(Backend):
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
         return self.engine.apply(ops)
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        self.engine.load(direct(collection), documents)
 
     def change_count(self, collection: Collection) -> int:
         return direct(collection).change_count

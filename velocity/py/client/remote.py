@@ -8,12 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from velocity._core.errors import ConfigError, NotFoundError
+from velocity._core.document import Document
+from velocity._core.errors import ConfigError, NotFoundError, QueryError
 from velocity._core.foreign import Default
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
-from velocity.py.api.methods import Method
+from velocity.py.api.methods import METHODS, Method
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
@@ -117,6 +118,17 @@ class RemoteBackend(RpcBackend):
         handle = RemoteCollection(self, name, self.call("collection", None, name))
         handle._lease_end = asked + NAME_LEASE
         return handle
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        try:
+            super().load(collection, documents)
+        except QueryError as error:
+            if repr(METHODS["load"].wire) not in str(error):
+                raise
+            raise ConfigError(
+                "the server must run VelocityDB 0.2.0 or later to store documents with their "
+                "versions and times. Upgrade the server"
+            ) from None
 
     def watch(
         self,

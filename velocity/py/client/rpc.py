@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.document import Document
-from velocity._core.engine import QueryResult
+from velocity._core.engine import QueryResult, make_documents, records_of
 from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
 from velocity.py.api.backend import Backend, DocumentScan, Op
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
@@ -127,6 +127,10 @@ class RpcBackend(Backend):
         named = [[kind, [each.name, each._number], *rest] for kind, each, *rest in ops]
         versions: list[int] = self.call("commit", None, named) if named else []
         return versions
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        packable = make_documents(records_of(documents))  # they share one name dictionary
+        self.call("load", collection, QueryResult(packable, False, 0))
 
     def change_count(self, collection: Collection) -> int:
         count: int = self.call("change_count", collection)

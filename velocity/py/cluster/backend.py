@@ -8,11 +8,12 @@ calls that name collections are routed here.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Any
 
+from velocity._core.document import Document
 from velocity._core.engine import CollectionBase
 from velocity._core.errors import (
     ConfigError,
@@ -283,6 +284,10 @@ class NodeBackend(EmbeddedBackend):
                 yield op
 
         return super().apply(of_one_part()) if part is self else part.apply(of_one_part())
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        part = collection._backend
+        (super() if part is self else part).load(collection, documents)
 
     def intercept(self, call: Call) -> Any:
         if call.method.name not in ("batch", "transact"):

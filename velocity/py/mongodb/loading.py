@@ -2,16 +2,63 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+from pymongo import DeleteOne, ReplaceOne
 
 from velocity._core.document import Document
-from velocity.py.api.backend import unsupported
 from velocity.py.api.collection import Collection
+from velocity.py.backends.storage import loading
+from velocity.py.backends.storage.pending import PENDING
+from velocity.py.backends.storage.primitives import Record
+from velocity.py.mongodb import transactions
+from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.layout import encode_record
+from velocity.py.mongodb.source import Source
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
+TRANSACTION_MAX = 1000  # documents
+
 
 def load(backend: MongoBackend, collection: Collection, documents: Sequence[Document]) -> None:
-    raise unsupported("load")
+    """Backend.load. It needs transactions only for unique keys and pending definitions."""
+    records = loading.last_records(documents)
+    while True:
+        source = backend.source(collection._number)
+        definition = source.definition
+        if definition.unique_indexes or definition.unpacked.get(PENDING):
+            for at in range(0, len(records), TRANSACTION_MAX):
+                loading.load(backend, collection, records[at : at + TRANSACTION_MAX])
+            return
+        loading.check_indexable(backend, definition.entry, records)
+        try:
+            return _write(source, records)
+        except RejectedError as error:
+            newest = backend.source(collection._number).definition
+            if error.code != VALIDATION_FAILED or newest.generation == definition.generation:
+                raise
+        finally:
+            backend.invalidate_scans()
+
+
+def _write(source: Source, records: Sequence[Record]) -> None:
+    """Try inserts first, which cost the servers much less than upserts."""
+    now, generation = time.time_ns(), source.definition.generation
+    seconds = transactions.time_limit(source.connection, len(records))
+    stored = [encode_record(record, generation) for record in records if record.is_live(now)]
+    rest: list[Any] = [DeleteOne({"_id": each.id}) for each in records if not each.is_live(now)]
+    try:
+        if stored:
+            with source.call(seconds, writes=True):
+                source.documents.insert_many(stored, ordered=False)
+    except RejectedError as error:
+        if error.code != DUPLICATE_KEY:
+            raise
+        rest += [ReplaceOne({"_id": each["_id"]}, each, upsert=True) for each in stored]
+    if rest:
+        with source.call(seconds, writes=True):
+            source.documents.bulk_write(rest, ordered=False)

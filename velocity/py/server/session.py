@@ -117,6 +117,10 @@ def _validate(
     return collection._backend.validate((kind, collection, id, fields, ttl, None))
 
 
+def _load(collection: Collection, session: Session, documents: Any) -> None:
+    collection._backend.load(collection, list(documents))
+
+
 def _scan_bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
     """Return the bounds of a scan. Only clients of earlier releases send this call."""
     return id_range(*ends)
@@ -214,6 +218,7 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "config": _config,
     "create_collection": _create_collection,
     "expire": _expire,
+    "load": _load,
     "read_backup": _read_backup,
     "scan": _scan,
     "scan_bounds": _scan_bounds,

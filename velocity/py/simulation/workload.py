@@ -112,9 +112,16 @@ def _put_arrow(a: Arguments, db: VelocityDB) -> None:
     target.put_arrow(source.to_arrow(["_id", "state", "serial"], {"state": a.state()}))
 
 
+def _load(a: Arguments, db: VelocityDB) -> None:
+    """Copy documents between collections."""
+    source, target = db[a.collection()], db._handle(a.collection())
+    db._backend.load(target, [each for each in source.get_many(a.ids()) if each is not None])
+
+
 # The methods whose use takes more than one call.
 _SCENARIOS = {
     "transaction": _transaction, "watch": _watch, "memoize": _memoize, "put_arrow": _put_arrow,
+    "load": _load,
 }  # fmt: skip
 DRAWN = sorted({*_ARGUMENTS, *_SCENARIOS})
 

@@ -86,13 +86,15 @@ cdef class _Batch:
         return w
 
     cdef vel_write *make_record(self, vel_write *w, uint64_t version, int64_t created,
-                                int64_t expiry) except NULL:
-        """Convert the last operation, a put, into a record with another database's metadata."""
+                                int64_t expiry, int64_t modified=0) except NULL:
+        """Convert the last operation, a put, into a record with another database's metadata.
+        Without `modified`, it gets the batch's commit timestamp.
+        """
         cdef size_t at = <size_t>w.body, size
         cdef vel_record r
         memset(&r, 0, sizeof(r))
         r.version, r.created, r.expiry = version, created, expiry
-        r.modified = r.created + 1   # a distinct placeholder of the same size; set at commit
+        r.modified = modified or r.created + 1   # else a distinct placeholder of the same size
         r.id, r.id_size, r.body_size = w.id, <uint16_t>w.id_size, w.body_size
         size = record_measure(&r)
         if buffer_reserve(&self.bodies, size):
@@ -102,8 +104,19 @@ cdef class _Batch:
         record_write(&r, self.bodies.data + at)
         self.bodies.size = at + size
         w.body_size = <uint32_t>size
-        w.kind, w.flags = WRITE_RECORD, WRITE_NEW_STAMP
+        w.kind, w.flags = WRITE_RECORD, 0 if modified else WRITE_NEW_STAMP
         return w
+
+    cdef int add_records(self, CollectionBase c, records) except -1:
+        """Add a write for each item of `records_of`. An expired one deletes its document."""
+        cdef int64_t now = clock_wall_ns()
+        for id, fields, version, created, modified, expires in records:
+            if 0 < expires <= now:
+                self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
+            else:
+                self.make_record(self.add(c, id, WRITE_PUT, REQUIRE_NONE, fields, None), version,
+                                 created, expires, modified)
+        return 0
 
     cdef int add_op(self, object kind, CollectionBase c, object id, object fields, object ttl,
                     object expected) except -1:

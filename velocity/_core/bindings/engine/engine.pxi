@@ -295,6 +295,14 @@ cdef class Engine:
         batch.run()
         return batch.seq
 
+    def load(self, CollectionBase collection not None, documents, ops=()):
+        """Store documents with their versions and times, in one batch that begins with `ops`."""
+        cdef _Batch batch = _Batch.__new__(_Batch, self)
+        collection._check()
+        batch.add_ops(ops)
+        batch.add_records(collection, records_of(documents))
+        batch.run()
+
     def flush(self):
         """Block until all earlier writes are on disk."""
         cdef vel_error error

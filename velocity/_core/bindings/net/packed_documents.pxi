@@ -5,6 +5,7 @@ cdef extern from "value/record.h" nogil:
     vel_status record_append(vel_buffer *to, const uint8_t *record)
 
 DEF PACKED_NAMES_MAX = 1000  # with more names, documents are encoded individually
+DEF STAMP_MAX = 1 << 62      # ns, in the year 2116; later commit timestamps must not overflow
 
 
 def pack_documents(list documents not None):
@@ -91,3 +92,21 @@ def make_documents(records):
     finally:
         buffer_free(&body)
         buffer_free(&record)
+
+
+def records_of(documents):
+    """Invert make_documents. Raises SchemaError for a document that no database has stored."""
+    cdef Document document
+    cdef list records = []
+    for each in documents:
+        if type(each) is not Document:
+            raise SchemaError(f"expected a Document, got {type(each).__name__}")
+        document = <Document>each
+        version = document.version
+        created, modified, expires = document._times
+        if not (version > 0 and created > 0 and 0 < modified < STAMP_MAX and expires >= 0):
+            raise SchemaError(
+                f"document {document.id!r} has no valid version and times. Load only documents "
+                "that were read from a database")
+        records.append((document.id, document.to_dict(), version, created, modified, expires))
+    return records

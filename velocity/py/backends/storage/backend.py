@@ -22,7 +22,7 @@ from velocity._core.errors import (
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.backends.storage import definitions, reads, writes
+from velocity.py.backends.storage import definitions, loading, reads, writes
 from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.backends.storage.pending import definition_of, metadata_of
 from velocity.py.backends.storage.primitives import CatalogEntry, Record, Storage
@@ -409,6 +409,15 @@ class StorageBackend(Storage, Backend):
             UnavailableError: The commit kept conflicting with concurrent writes until the timeout.
         """
         return writes.apply(self, ops, self.commit)[0]
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        """Store documents with their versions and times, as `Backend.load` specifies.
+
+        Args:
+            collection: The collection's handle.
+            documents: Documents that were read from a database.
+        """
+        loading.load(self, collection, loading.last_records(documents))
 
     def change_count(self, collection: Collection) -> int:
         """Return a number that increases with every write to a collection.

@@ -10,12 +10,13 @@ stamps of the two show.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import set_schema
+from velocity._core.engine import records_of, set_schema
 from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
@@ -133,6 +134,18 @@ class EventualBackend(EmbeddedBackend):
 
         results = super().apply(with_tombstones())
         return results[: len(results) - len(tombstones)]
+
+    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
+        """The modification time is not kept: it is the clock of the write, and each node has its
+        own."""
+        now = time.time_ns()
+        ops: list[Any] = [
+            ("delete", collection, id, None, None, None)
+            if 0 < expires <= now
+            else ("merge", collection, id, fields, (version, created, expires), None)
+            for id, fields, version, created, _, expires in records_of(documents)
+        ]
+        self.apply(ops)
 
     def create_index(self, collection: Collection, index: IndexDefinition) -> None:
         """The index is built here first, so that this node's documents are validated."""

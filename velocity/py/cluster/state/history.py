@@ -184,6 +184,8 @@ class _Feed:
                 f"collection {self._collection.name!r} was changed outside the Raft log on this "
                 f"node. {WATCH_AGAIN}"
             )
+        if "loads" in marker:  # the batch is one call, whose documents keep their own stamps
+            return last_begun(marker)
         return sequence_of(marker["index"] + 1, marker["calls"] + stamp - marker["clock"])
 
     def selects(self, document: Document | None) -> bool:

@@ -1,12 +1,13 @@
 """Executes the calls of the Raft log on a node's replica.
 
-They are the calls of the closed list (closed.py), and four operations that exist only in the log.
+They are the calls of the closed list (closed.py), and five operations that exist only in the log.
 Entries of protocol version 1 may have any call.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -26,8 +27,9 @@ from velocity.py.server.session import Session, handle_of
 from velocity.py.values.clock import applied_time
 from velocity.py.wire.values import decoded
 
-CLAIM, EFFECTS, PART, PAUSE = "_claim", "_effects", "_part", "_pause"
+CLAIM, EFFECTS, PART, PAUSE, RECORDS = "_claim", "_effects", "_part", "_pause", "_records"
 PART_TTL = 3600  # seconds until the parts of an abandoned write expire
+LOADED = "loaded/"  # and a collection's number: a document whose stamp is that of its last RECORDS
 
 Named = list[Any]  # the name and the number of a collection
 # A collection, a closed filter, a sort, and a key. With a sort, only matches before that key count.
@@ -51,6 +53,7 @@ class Operations:
             EFFECTS: self._effects,
             PART: self._part,
             PAUSE: Pause,
+            RECORDS: self._records,
         }
 
     def run(self, call: dict[str, Any], version: int) -> Any:
@@ -96,7 +99,7 @@ class Operations:
         return written if return_new else document
 
     def _part(self, id: str, data: bytes) -> None:
-        """Store a part of the writes of a later EFFECTS."""
+        """Store a part of the writes of a later EFFECTS or RECORDS."""
         self._meta.put(id, {"bytes": data}, ttl=PART_TTL)
 
     def _effects(
@@ -107,15 +110,27 @@ class Operations:
         They are encoded in the stored `parts`, followed by `rest`. No document that one of
         `searches` matches may have been written after `since`.
         """
-        cleanup: list[Op] = [("delete", self._meta, id, None, None, None) for id in parts]
-        try:
+        with self._assembled(parts, rest) as (data, cleanup):
             for search in searches:
                 self._check_search(search, since)
+            return self._db._backend.apply(chain(cleanup, self._decoded(data)))[len(cleanup) :]
+
+    def _records(self, named: Named, parts: list[str], rest: bytes) -> None:
+        """Store documents with their versions and times. They are split as for EFFECTS."""
+        with self._assembled(parts, rest) as (data, cleanup):
+            collection = self._collection(named)
+            loaded = "put", self._meta, f"{LOADED}{collection._number}", {}, PART_TTL, None
+            collection._engine.load(collection, decoded(data)["documents"], [*cleanup, loaded])
+
+    @contextmanager
+    def _assembled(self, parts: list[str], rest: bytes) -> Iterator[tuple[bytes, list[Op]]]:
+        """Yield the joined parts, and the writes that delete them. An error applies those."""
+        cleanup: list[Op] = [("delete", self._meta, id, None, None, None) for id in parts]
+        try:
             stored = [each["bytes"] for each in self._meta.get_many(parts) if each is not None]
             if len(stored) < len(parts):
                 raise ConflictError("the first parts of the write have expired")
-            ops = self._decoded(b"".join([*stored, rest]))
-            return self._db._backend.apply(chain(cleanup, ops))[len(cleanup) :]
+            yield b"".join([*stored, rest]), cleanup
         except VelocityError:
             self._db._backend.apply(cleanup)
             raise
@@ -127,6 +142,9 @@ class Operations:
             found = ahead_of(collection, filter, order, key)
         else:
             found = collection.any_matches(filter, (), None)
+        # Loaded documents keep their stamps, so any load counts as a new match.
+        if (loaded := self._meta.get(f"{LOADED}{collection._number}")) is not None:
+            found = [*found, loaded]
         now = applied_time()  # before `since` if the cluster's clock has stepped back
         if now < since or any(since < each._stamp <= now for each in found):
             raise ConflictError(f"collection {collection.name!r} was modified concurrently")

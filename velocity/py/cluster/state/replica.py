@@ -49,7 +49,7 @@ from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
-from velocity.py.cluster.state.operations import Operations
+from velocity.py.cluster.state.operations import RECORDS, Operations
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
     ReplicaConfig,
@@ -326,7 +326,8 @@ class Replica:
         if call["method"] in REPEATED:
             self._marker.set(self._state(done, running=True))
         else:
-            self._marker.set(self._state(done + 1, clock=self._clock + 1))
+            loads = {"loads": True} if call["method"] == RECORDS else {}
+            self._marker.set(self._state(done + 1, clock=self._clock + 1, **loads))
 
     def _metadata(self, call: dict[str, Any]) -> list[Any] | None:
         """Return the name and the metadata of a call's collection, for `_revert_metadata`."""

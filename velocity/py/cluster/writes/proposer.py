@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import secrets
+import time
 from collections.abc import Iterable, Sequence
 from typing import Any
 
 from velocity._core.codec import sized_join
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
+from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
-from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, Named, Search
+from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Named, Search
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.server.deadline import bounded
@@ -21,6 +23,7 @@ from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
 PART_SIZE = 2 << 20  # bytes of writes per entry; small enough not to delay other calls for long
+UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
 
 
 def named(collection: Collection) -> Named:
@@ -95,17 +98,36 @@ class Proposer:
         holder: str | None,
     ) -> list[int]:
         """Apply encoded operations atomically, in as many entries as their size requires."""
+        message = _call(EFFECTS, since, searches, *self._propose_parts(ops, holder))
+        versions: list[int] = self.propose(message, written, holder)
+        return versions
+
+    def propose_records(self, collection: Collection, documents: Any) -> None:
+        """Implement `Backend.load`, in as many entries as the size of the documents requires."""
+        deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
+        while not self.is_upgraded and steady_clock() < deadline:
+            time.sleep(UPGRADE_POLL)
+        if not self.is_upgraded:
+            raise ConfigError(
+                "all nodes must run VelocityDB 0.2.0 or later to store documents with their "
+                "versions and times. Finish the upgrade of the cluster, or start its missing nodes"
+            )
+        data = encoded({"documents": documents})
+        admit(self.node, len(data))
+        message = _call(RECORDS, named(collection), *self._propose_parts(data, None))
+        self.propose(message, [collection.name])
+
+    def _propose_parts(self, data: bytes, holder: str | None) -> tuple[list[str], bytes]:
+        """Store all but the end of `data` on every node. Return the parts' ids, and that end."""
         parts: list[str] = []
-        while len(ops) > (len(parts) + 1) * PART_SIZE:
+        while len(data) > (len(parts) + 1) * PART_SIZE:
             start, id = len(parts) * PART_SIZE, f"part/{secrets.token_hex(12)}"
             try:
-                self.propose(_call(PART, id, ops[start : start + PART_SIZE]), (), holder)
+                self.propose(_call(PART, id, data[start : start + PART_SIZE]), (), holder)
             except UnavailableError:
                 raise self.node.unavailable("not-applied") from None
             parts.append(id)
-        message = _call(EFFECTS, since, searches, parts, ops[len(parts) * PART_SIZE :])
-        versions: list[int] = self.propose(message, written, holder)
-        return versions
+        return parts, data[len(parts) * PART_SIZE :]
 
     def pause(self, holder: str, seconds: float) -> bool:
         """Ask all nodes to propose only the calls of `holder`, or extend that pause.

@@ -47,6 +47,8 @@ class Writer:
                 "a transaction on replicated collections can read documents only by id. Use "
                 "scan, find and count outside the transaction, or on local collections"
             )
+        if method.name == "load" and collection is not None:
+            return self.proposer.propose_records(collection, *args, **kwargs)
         if is_closed(method.name, args, kwargs):
             return self._propose_call(method, collection, args, kwargs)
         try:
