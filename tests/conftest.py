@@ -18,7 +18,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
-from support.backends import BACKENDS, DURABLE, EMBEDDED, MODES, NEEDS, backend_named
+from support.backends import DURABLE, EMBEDDED, MODES, NAMES, NEEDS, backend_named
 from support.store import Store
 from support.waiting import DEADLINE
 
@@ -79,7 +79,7 @@ def pytest_addoption(parser):
     parser.addoption(
         "--backend",
         metavar="NAME|URL",
-        help=f"run the tests on this backend: {', '.join(BACKENDS)} (default: embedded), sqlite, or a URL "
+        help=f"run the tests on this backend: {', '.join(NAMES)} (default: embedded), or a URL "
         "in which {path} and {name} are unique to each test",
     )
     parser.addoption(

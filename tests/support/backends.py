@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import os
 import sysconfig
 import tempfile
 import uuid
@@ -32,6 +33,7 @@ from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 CAPABILITIES = {
     "atomic": "compare_and_swap, find_one_and_*, pop and transactions",
     "backup": "backups",
+    "change_count": "Collection.change_count",
     "explain": "explain()",
     "queries_in_transactions": "scans and queries in transactions",
     "search": "full-text search",
@@ -174,24 +176,31 @@ def client_of_node(level, settings) -> Iterator[Endpoint]:
             yield by_connecting(address, owner, timeout=TIMEOUT, default=default)
 
 
-@contextlib.contextmanager
-def by_url(url, settings) -> Iterator[Endpoint]:
-    """Of the settings, connect() takes only `default`."""
-    path = settings.get("data_dir", "")
+def url_for(template, path) -> str:
     name = "test_" + hashlib.sha256(f"{RUN} {path}".encode()).hexdigest()[:16]
-    address = url.replace("{path}", path).replace("{name}", name)
-    yield by_connecting(address, default=settings.get("default"))
+    return template.replace("{path}", str(path)).replace("{name}", name)
+
+
+@contextlib.contextmanager
+def by_url(template, settings, **options) -> Iterator[Endpoint]:
+    """Of the settings, connect() takes only `default`."""
+    url = url_for(template, settings.get("data_dir", ""))
+    yield by_connecting(url, default=settings.get("default"), **options)
 
 
 @dataclass(frozen=True)
 class Backend:
-    """deploy: takes the settings of velocity.open, and keeps the servers running while entered."""
+    """deploy: takes the settings of velocity.open, and keeps the servers running while entered.
+
+    discard: takes a data directory, and removes the data that is stored elsewhere in its place.
+    """
 
     name: str
     deploy: Callable[[dict], contextlib.AbstractContextManager[Endpoint]] = field(repr=False)
     lacks: frozenset[str] = frozenset()
     modes: tuple[str, ...] = MODES
     has_engine: bool = True  # the embedded engine stores its documents, so tests/embedded applies
+    discard: Callable[[Path], None] = field(default=lambda path: None, repr=False)
 
 
 # tantivy has no build for free-threaded interpreters.
@@ -234,6 +243,9 @@ BACKENDS = {
     )
 }
 EMBEDDED = BACKENDS["embedded"]
+MONGODB = ("mongodb", "mongodb-unsharded")  # the second keeps each collection on one shard
+MONGODB_TRAITS = {"direct_writes", "live_scans", "no_outbox"}
+NAMES = (*BACKENDS, "sqlite", *MONGODB)
 
 
 def url_backend(url: str) -> Backend:
@@ -257,6 +269,40 @@ def url_backend(url: str) -> Backend:
     )
 
 
+def mongodb_backend(name: str) -> Backend:
+    """A database for each test, in the cluster of support.mongodb."""
+    from support import mongodb  # requires pymongo
+
+    if mongodb.ADDRESS_VARIABLE not in os.environ:
+        raise pytest.UsageError(
+            f"--backend {name} requires a MongoDB cluster. Run make test-sharded, or set "
+            f"{mongodb.ADDRESS_VARIABLE} to the host:port of a mongos"
+        )
+    template = f"mongodb://{mongodb.shared_address()}/{{name}}"
+
+    @contextlib.contextmanager
+    def deploy(settings):
+        with by_url(template, settings, timeout=mongodb.TIMEOUT) as endpoint:
+
+            def open_unsharded():
+                db = endpoint.open()
+                db._backend.add_entry = partial(db._backend.definitions.create, sharded=False)
+                return db
+
+            yield (
+                endpoint if name == "mongodb" else Endpoint(open_unsharded, _opens(open_unsharded))
+            )
+
+    observed = url_backend(template)
+    return replace(
+        observed,
+        name=name,
+        deploy=deploy,
+        lacks=observed.lacks - MONGODB_TRAITS,
+        discard=lambda path: mongodb.drop_database(url_for(template, path)),
+    )
+
+
 @cache
 def backend_named(name: str) -> Backend:
     if name in BACKENDS:
@@ -266,12 +312,14 @@ def backend_named(name: str) -> Backend:
 
         velocity.backend.register_backend("sqlite", SQLiteBackend)
         return url_backend("sqlite://{path}")
+    if name in MONGODB:
+        return mongodb_backend(name)
     if "://" in name:
         try:
             return url_backend(name)
         except velocity.ConfigError as error:
             raise pytest.UsageError(f"--backend: {error}") from error
-    raise pytest.UsageError(f"--backend: expected a URL, sqlite or one of {', '.join(BACKENDS)}")
+    raise pytest.UsageError(f"--backend: expected a URL or one of {', '.join(NAMES)}")
 
 
 def cases(names, **needing):

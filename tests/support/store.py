@@ -76,6 +76,7 @@ class Store:
                 self.verify()
         finally:
             shutil.rmtree(self.path.parent, ignore_errors=True)
+            self.backend.discard(self.path)
 
 
 def close_together(db, owner, servers: ExitStack) -> None:
