@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import nullcontext
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import each
 from velocity._core.document import Document
 from velocity._core.engine import as_pair
-from velocity._core.errors import SchemaError, UnavailableError
+from velocity._core.errors import SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api.backend import Op
+from velocity.py.api.outcomes import finishing
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -60,16 +62,13 @@ def write_all(
 
 def delete_all(collection: Collection, ids: list[str]) -> None:
     for at in range(0, len(ids), DELETE_CHUNK):
-        collection.delete_many(ids[at : at + DELETE_CHUNK])
+        with finishing("Some documents were deleted") if at else nullcontext():
+            collection.delete_many(ids[at : at + DELETE_CHUNK])
 
 
 def put_in_chunks(collection: Collection, documents: Iterator[Document]) -> None:
     begun = False
     while chunk := [(each.id, each.fields) for each in islice(documents, PUT_CHUNK)]:
-        try:
+        with finishing("Some rows were stored") if begun else nullcontext():
             collection.put_many(chunk)
-        except UnavailableError as error:
-            if begun:
-                raise UnavailableError(f"{error}. Some rows were stored", "unknown") from None
-            raise
         begun = True

@@ -1,0 +1,31 @@
+"""Keeps `UnavailableError.outcome` truthful for calls that take several steps.
+
+A step reports only its own outcome, which may differ from that of the call.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from velocity._core.errors import UnavailableError
+
+
+@contextmanager
+def preparing() -> Iterator[None]:
+    """Enclose steps whose writes no reader can observe, before the step that takes effect."""
+    try:
+        yield
+    except UnavailableError as error:
+        error.outcome = "not-applied"
+        raise
+
+
+@contextmanager
+def finishing(progress: str) -> Iterator[None]:
+    """Enclose the steps after one that took effect. `progress` is a sentence that describes it."""
+    try:
+        yield
+    except UnavailableError as error:
+        error.outcome, error.args = "unknown", (f"{error}. {progress}",)
+        raise
