@@ -45,7 +45,8 @@ def connect(
     Args:
         *addresses: One or more addresses, each `HOST:PORT` or `unix:PATH`. If one fails, or its
             node cannot reach a majority, the next is used. Alternatively a single URL, such as
-            `velocity://HOST:PORT`.
+            `velocity://HOST:PORT` or `mongodb://HOST/DATABASE`. A MongoDB URL also has the
+            credentials and the TLS settings.
         tls: The client's certificates. Required for a non-loopback address, unless `insecure` is
             True.
         timeout: Seconds to wait for a server to respond, and for a node to reach a majority. A call
@@ -62,7 +63,8 @@ def connect(
 
     Raises:
         UnavailableError: No server responded, or a certificate was rejected.
-        PermissionDeniedError: The server grants no role to the token or the certificate.
+        PermissionDeniedError: The server grants no role to the token or the certificate, or MongoDB
+            rejected the credentials.
         ConfigError: An argument is invalid, the URL scheme is unknown, or the addresses belong to
             different clusters.
     """

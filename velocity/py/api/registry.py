@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 ENTRY_POINTS = "velocity.backends"  # the group in which other packages register URL schemes
 
 _SCHEME = re.compile(r"(?!unix$)[a-z][a-z0-9+.-]*", re.IGNORECASE | re.ASCII)
+_MISTYPED_URL = re.compile(r"(?!unix:).*[@?]", re.DOTALL)
 
 _EMBEDDED = "velocity.py.backends.embedded:EmbeddedBackend"
 _SHARED = "velocity.py.shared.opening:open_shared"
@@ -74,8 +75,11 @@ def backend_for_config(config: Config) -> Backend:
 
 def _reject_url(data_dir: str) -> None:
     """A URL is also a valid relative path, which would silently create an empty database."""
-    scheme, separator, _ = data_dir.partition("://")
-    if separator and not os.path.exists(data_dir) and scheme.lower() in _schemes():
+    scheme, separator, rest = data_dir.partition(":/")  # pathlib removes the second slash
+    if not separator or not _SCHEME.fullmatch(scheme.strip()) or os.path.exists(data_dir):
+        return
+    has_password = re.search(r"^/?[^/]*:.*@|\?.*password=", rest, re.IGNORECASE)
+    if has_password or scheme.strip().lower() in _schemes():
         raise ConfigError(
             f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.connect, or to "
             "--connect on the command line"
@@ -84,6 +88,12 @@ def _reject_url(data_dir: str) -> None:
 
 def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Backend:
     """Connect to the first of these servers that responds."""
+    # Reject these first: errors quote an address, which would show a password.
+    if any(isinstance(each, str) and _MISTYPED_URL.match(each) for each in addresses):
+        raise ConfigError(
+            "an address must be HOST:PORT or unix:PATH, without credentials or parameters. A URL "
+            "must start with its scheme and ://, as in mongodb://host/database"
+        )
     backend: Backend = _load(_REMOTE)(addresses, options)
     return backend
 
@@ -110,6 +120,11 @@ def _mongodb_url(url: str, options: ConnectOptions) -> Backend:
         raise ConfigError(missing_extra("the MongoDB backend", "pymongo", "mongodb"))
     backend: Backend = _load(_MONGODB)(url, options)
     return backend
+
+
+def is_mongodb(backend: Backend) -> bool:
+    """Whether a backend is the MongoDB backend, which this does not import."""
+    return f"{type(backend).__module__}:{type(backend).__name__}" == _MONGODB
 
 
 _factories: dict[str, Factory] = {
@@ -142,6 +157,8 @@ def register_backend(scheme: str, factory: Factory) -> None:
 def backend_for_url(url: str, options: ConnectOptions) -> Backend:
     """Open the backend that is registered for the URL's scheme."""
     scheme = url.partition("://")[0].lower()
+    if re.search("[:@?]", scheme):  # not quoted, because it may contain a password
+        raise ConfigError("a URL must start with its scheme, as in mongodb://host/database")
     backend = (_factories.get(scheme) or _installed(scheme))(url, options)
     if backend is None:  # VelocityDB would open a database in memory instead
         raise ConfigError(f"the factory of the {scheme!r} backend must return a backend, got None")

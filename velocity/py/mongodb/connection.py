@@ -1,102 +1,114 @@
-"""Connection: the driver's client in this process, and the time limit and errors of each call."""
+"""Connection: the driver in this process, and the time limit and errors of each call."""
 
 from __future__ import annotations
 
+import os
 import threading
+import time
+import weakref
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import pymongo
-from bson import CodecOptions
 from bson.errors import BSONError
-from pymongo import monitoring
 from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import PyMongoError
 from pymongo.read_concern import ReadConcern
-from pymongo.write_concern import WriteConcern
 
 from velocity._core.engine import detect_fork
-from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    PermissionDeniedError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.mongodb.errors import translated
+from velocity.py.mongodb import deployment, errors, privileges
+from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.driver import MAJORITY as MAJORITY
+from velocity.py.mongodb.driver import Client, Driver
 from velocity.py.mongodb.layout import Stored
-from velocity.py.mongodb.url import Client, location, new_client
+from velocity.py.mongodb.url import parse
 from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.runtime.shutdown import close_at_exit
 from velocity.py.runtime.threads import released_on_fork
 
 StoredCollection = Collection[Stored]
 
-MAJORITY = WriteConcern("majority")
-WIRE_VERSION_MIN = 21  # MongoDB 7.0
+# Times in seconds.
+TIMEOUT_MAX = 24 * 3600.0
+UNLIMITED = 2e6  # and above; maxTimeMS has 31 bits
 
-
-class _CommandCounter(monitoring.CommandListener, threading.local):
-    """Counts the commands that a thread has begun to send.
-
-    The driver's last error does not tell whether an earlier attempt reached the server.
-    """
-
-    count = 0
-
-    def started(self, event: monitoring.CommandStartedEvent) -> None:
-        self.count += 1
-
-    def succeeded(self, event: monitoring.CommandSucceededEvent) -> None:
-        pass
-
-    def failed(self, event: monitoring.CommandFailedEvent) -> None:
-        pass
+_inherited: list[Driver] = []  # a parent's; freeing one would warn that it is not closed
 
 
 class Connection:
     """A thread-safe connection to one database. A forked child gets a client of its own."""
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
-        self.location, self.timeout = location(url), options.timeout
-        self.closed = False
-        self._url, self._options = url, options
-        self._commands = _CommandCounter()
-        self._lock = released_on_fork(threading.Lock())
-        self._forget_client()
-        reset_on_fork(self, Connection._forget_client)
+        if options.tls is not None or options.token is not None:
+            raise ConfigError(
+                "tls and token do not apply to MongoDB. Put the settings in the URL, as in "
+                "mongodb://user:password@host/database?tls=true&tlsCAFile=ca.pem"
+            )
+        if not options.timeout:
+            raise ConfigError("timeout must be positive for MongoDB, got 0")
+        self._url = parse(url)
+        self.location, self.timeout = self._url.location, min(options.timeout, TIMEOUT_MAX)
+        self.closed = self.is_sharded = False
+        self._lock = released_on_fork(threading.RLock())
+        self._driver: Driver | None = None
+        self._reset()
+        reset_on_fork(self, Connection._reset)
+        close_at_exit(self)
         try:
-            self.is_sharded = self._check_deployment()
+            self.timeout = min(self.client.options.timeout or self.timeout, self.timeout)
+            self._connect()
         except BaseException:
             self.close()
             raise
 
-    def _forget_client(self) -> None:
-        self._database: Database[Stored] | None = None
+    def _reset(self) -> None:
+        if self._driver is not None:
+            _inherited.append(self._driver)
+        self._driver, self.owner_pid = None, os.getpid()
+        self._commands = Commands()
         self._collections: dict[tuple[str, str], StoredCollection] = {}
+        self._calls: list[None] = []  # one item for each call in progress
 
-    def _check_deployment(self) -> bool:
-        """Return whether the server is a router of a sharded cluster."""
-        with self.call():
-            hello = self.database.command("hello")
-        is_router = hello.get("msg") == "isdbgrid"
-        if not is_router and "setName" not in hello:
-            raise ConfigError(
-                f"{self.location} is a standalone server, which has no transactions. Restart it "
-                "with --replSet rs0 and run rs.initiate(), or connect to a sharded cluster"
-            )
-        if hello["maxWireVersion"] < WIRE_VERSION_MIN:
-            raise ConfigError(f"{self.location} must run MongoDB 7.0 or later. Upgrade the server")
-        return bool(is_router)
+    def _connect(self) -> None:
+        client = self.client
+        deadline = time.monotonic() + min(self.timeout, client.options.server_selection_timeout)
+        deployment.await_handshakes(client, self.location, deadline)
+        try:
+            with self.call(max(deadline - time.monotonic(), deployment.POLL)):
+                hello = client.admin.command("hello")
+            self.is_sharded = deployment.is_sharded(client, self.location, hello)
+            if not self._url.has_credentials:
+                with self.call():  # requires a login if the server does, but no privilege
+                    client.admin.command("refreshSessions", [])
+        except UnavailableError as error:
+            raise deployment.unreachable(client, self.location, error) from None
+        except ValueError as error:
+            if not str(error).startswith("SASLprep"):
+                raise
+            raise ConfigError("invalid MongoDB URL: the password has invalid characters") from None
 
     @property
     def database(self) -> Database[Stored]:
         detect_fork()
-        if self._database is None:
-            with self._lock:
-                self.check_open()
-                if self._database is None:
-                    client = new_client(self._url, self._options, self._commands)
-                    self._database = client.get_default_database(
-                        codec_options=CodecOptions(), write_concern=MAJORITY
-                    )
-        return self._database
+        return (self._driver or self._start_driver()).database
+
+    def _start_driver(self) -> Driver:
+        with self._lock:
+            self.check_open()
+            if self._driver is None:
+                self._driver = Driver(self._url, self.timeout, self._commands)
+                weakref.finalize(self, self._driver.close_later)
+            return self._driver
 
     @property
     def client(self) -> Client:
@@ -114,39 +126,86 @@ class Connection:
         """Run a command that changes definitions, and wait until a majority has applied it."""
         with self.call(seconds, writes=True):
             database = self.client.admin if admin else self.database
-            return database.command({**command, "writeConcern": MAJORITY.document})
+            reply = database.command({**command, "writeConcern": MAJORITY.document})
+            errors.check_write_concern(reply)
+            return reply
+
+    def require(self, *actions: str) -> None:
+        """Raise PermissionDeniedError unless the user has these privileges on the database."""
+        if self._url.has_credentials:
+            with self.call():
+                lacking = self._lacking(actions)
+            if lacking:
+                raise privileges.denied(lacking, self.database.name)
+
+    def _lacking(self, actions: tuple[str, ...]) -> list[str]:
+        status = self.client.admin.command("connectionStatus", showPrivileges=True)
+        return privileges.missing(actions, status, self.database.name)
 
     @contextmanager
     def call(self, seconds: float | None = None, *, writes: bool = False) -> Iterator[None]:
         """Limit the time of the driver calls in a block, and translate their errors.
 
         Args:
-            seconds: The time limit, `math.inf` for none, or None for the database's timeout.
+            seconds: The time limit, None for the database's timeout, or `math.inf` for none. Any
+                call fails once a server that it needs is unresponsive.
             writes: Whether the block sends a command that takes effect. If so, it must send no
                 other. Writes within a transaction do not count, but its commit does.
         """
-        self.check_open()
+        detect_fork()
+        calls, thread = self._calls, self._commands.thread
         seconds = self.timeout if seconds is None else seconds
-        before = self._commands.count
+        sent, refused, was_patient = thread.sent, thread.refused, thread.is_patient
+        calls.append(None)
         try:
-            with nullcontext() if seconds == float("inf") else pymongo.timeout(seconds):
+            self.check_open()
+            thread.is_patient = seconds > self.timeout
+            if seconds < UNLIMITED:
+                with pymongo.timeout(seconds):
+                    yield
+            else:
                 yield
         except (PyMongoError, BSONError) as error:
-            attempts = self._commands.count - before if writes else 0
-            ours = translated(error, attempts)
-            if isinstance(ours, UnavailableError) and not attempts:
-                self.check_open()
-            raise ours from error
+            # A router may have made attempts of its own before the one that was refused.
+            attempts = thread.sent - sent - (0 if self.is_sharded else thread.refused - refused)
+            ours = self._translated(error, attempts if writes else 0)
+            # The server's message for a denied command quotes its documents.
+            raise ours from (None if isinstance(ours, PermissionDeniedError) else error)
+        finally:
+            thread.is_patient = was_patient
+            calls.pop()
+            if self.closed:
+                self.close()
+
+    def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:
+        ours = errors.translated(error, attempts)
+        if isinstance(ours, errors.UnauthorizedError):
+            return self._denied(self._commands.thread.last)
+        if isinstance(ours, UnavailableError) and not attempts:
+            self.check_open()
+        return ours
+
+    def _denied(self, command: str) -> PermissionDeniedError:
+        if not self._url.has_credentials:
+            return PermissionDeniedError(
+                f"{self.location} requires authentication. Put the credentials in the URL, as in "
+                "mongodb://user:password@host/database?authSource=admin"
+            )
+        actions = privileges.actions_of(command)
+        lacking: list[str] = []
+        if len(actions) > 1:
+            with suppress(PyMongoError), pymongo.timeout(self.timeout):
+                lacking = self._lacking(actions)
+        return privileges.denied(lacking or actions, self.database.name)
 
     def check_open(self) -> None:
         if self.closed:
             raise DatabaseClosedError("the database is closed")
 
     def close(self) -> None:
+        """Reject new calls. Those in progress can finish or abort, and the last one disconnects."""
         detect_fork()
         with self._lock:
             self.closed = True
-            database = self._database
-        if database is not None:
-            with pymongo.timeout(self.timeout):
-                database.client.close()
+        if self._driver is not None and not self._calls:
+            self._driver.close()

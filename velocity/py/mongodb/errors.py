@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -9,6 +10,7 @@ from bson.errors import BSONError
 from pymongo import errors
 
 from velocity._core.errors import (
+    ConfigError,
     PermissionDeniedError,
     SchemaError,
     StorageError,
@@ -16,20 +18,31 @@ from velocity._core.errors import (
     VelocityError,
 )
 
+TEXT_MAX = 300  # characters of the server's or the driver's message
+
 # The server's error codes.
 BAD_VALUE = 2
+UNAUTHORIZED = 13
+AUTHENTICATION_FAILED = 18
 INDEX_NOT_FOUND = 27
 NAMESPACE_EXISTS = 48
 VALIDATION_FAILED = 121
+NO_SUCH_TRANSACTION = 251
+LIFETIME_EXCEEDED = 290
 DUPLICATE_KEY = 11000
-_DENIED = {13, 18}
+INTERRUPTED = 11601
 _UNSTORABLE = {15, 171, 10334, 17419, 17420}  # too deep, parallel arrays, too large
-_CONFLICTS = {24, 112, 246, 251, 272, 13388}  # a transaction may succeed if it is repeated
-# A server or a shard was unreachable, shut down, stepped down or ran out of time.
+_TRANSACTION_TOO_LARGE = {257, 388}
+# A lock timeout, a write conflict, a snapshot that is too old or unavailable, an aborted
+# transaction, a migration, or outdated routing: a transaction may succeed if it is repeated.
+_CONFLICTS = {24, 112, 239, 246, 249, NO_SUCH_TRANSACTION, 272, LIFETIME_EXCEEDED, 13388}
+# A server or a shard was unreachable, overloaded, shut down, stepped down or ran out of time, or
+# it lost a cursor.
 _UNAVAILABLE = {
-    6, 7, 50, 64, 89, 91, 133, 134, 189, 202, 216, 217, 262, 279, 317, 9001, 10107, 11600, 11601,
-    11602, 13435, 13436,
+    6, 7, 43, 50, 64, 70, 71, 79, 89, 90, 91, 100, 133, 134, 175, 189, 202, 216, 217, 237, 262, 279,
+    317, 358, 365, 384, 402, 462, 9001, 10107, 11600, INTERRUPTED, 11602, 13435, 13436,
 }  # fmt: skip
+_DETAILS = re.compile(r" ?\(configured timeouts:[^)]*\)|, (Timeout|full error): .*", re.DOTALL)
 
 
 class RejectedError(StorageError):
@@ -41,52 +54,112 @@ class RejectedError(StorageError):
 class AbortedError(UnavailableError):
     """A MongoDB transaction was aborted, and may succeed if it is repeated."""
 
+    code: int | None = None
+
+
+class UnauthorizedError(PermissionDeniedError):
+    """The user lacks a privilege, which only the command can tell."""
+
 
 def translated(error: errors.PyMongoError | BSONError, attempts: int) -> VelocityError:
     """Return our error for one of the driver's.
 
-    `attempts` is the number of times that a command which changes data was sent.
+    `attempts` is the number of times that a command which changes data may have been executed.
     """
     if isinstance(error, BSONError):
-        return _unstorable(str(error))
-    details = _details(error)
-    code, text = details.get("code"), details.get("errmsg") or str(error)
-    if error.has_error_label("TransientTransactionError") or (code in _CONFLICTS and attempts < 2):
-        return AbortedError(f"MongoDB aborted the transaction: {text}", "not-applied")
+        return _unstorable(summary(error))
+    code, text = _details(error).get("code"), summary(error)
+    if _is_aborted(error, code, attempts):
+        cause = "is unavailable" if is_unavailable(error) else "aborted the transaction"
+        aborted = AbortedError(f"MongoDB {cause}: {text}", "not-applied")
+        aborted.code = code
+        return aborted
+    if isinstance(error, errors.ConfigurationError) and not attempts:
+        return ConfigError(f"cannot use this MongoDB deployment: {text}")
     # After a lost reply, only these codes prove that the earlier attempt had no effect.
     in_doubt = attempts > 1 and code not in (DUPLICATE_KEY, VALIDATION_FAILED)
-    if in_doubt or _is_unavailable(error, code):
+    if in_doubt or code in _CONFLICTS or is_unavailable(error):
         outcome = "unknown" if attempts else "not-applied"
         return UnavailableError(f"MongoDB is unavailable: {text}", outcome)
-    if code in _DENIED:
-        return PermissionDeniedError(f"MongoDB denied access: {text}")
+    if code == UNAUTHORIZED:
+        return UnauthorizedError()
+    if code == AUTHENTICATION_FAILED:
+        return PermissionDeniedError(
+            "authentication with MongoDB failed. Check the user and the password in the URL. If "
+            "the user is defined in another database, name that one, as in ?authSource=admin"
+        )
     if code in _UNSTORABLE:
         return _unstorable(text)
-    rejected = RejectedError(f"MongoDB rejected the call: {text} (error {code})")
+    if code in _TRANSACTION_TOO_LARGE:
+        text = (
+            "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
+            "transactionTooLargeForCacheThreshold). Write fewer documents at once"
+        )
+    rejected = RejectedError(f"MongoDB rejected the call (error {code}): {text}")
     rejected.code = code
     return rejected
 
 
-def _details(error: errors.PyMongoError) -> Mapping[str, Any]:
-    details = getattr(error, "details", None)
-    if not isinstance(details, Mapping):
-        return {}
-    return next(
-        iter(details.get("writeConcernErrors") or details.get("writeErrors") or ()), details
-    )
+def _is_aborted(error: errors.PyMongoError, code: int | None, attempts: int) -> bool:
+    is_transient = error.has_error_label("TransientTransactionError")
+    if not attempts:
+        return is_transient or code in _CONFLICTS
+    # The driver also adds the label, to errors that prove nothing about a commit that it has sent.
+    is_verdict = isinstance(error, errors.OperationFailure) and not _is_unreplicated(error)
+    return is_transient and is_verdict and (attempts == 1 or code == NO_SUCH_TRANSACTION)
 
 
-def _is_unavailable(error: errors.PyMongoError, code: int | None) -> bool:
+def is_unavailable(error: errors.PyMongoError) -> bool:
+    """Whether an error is due to the state of the servers or the network, and not the command."""
     if not isinstance(error, errors.OperationFailure):
         return True
     return (
-        code in _UNAVAILABLE
+        _details(error).get("code") in _UNAVAILABLE
         or error.timeout
-        or isinstance(error, errors.WriteConcernError)
-        or bool((error.details or {}).get("writeConcernErrors"))
+        or _is_unreplicated(error)
+        or error.has_error_label("RetryableWriteError")
+        or error.has_error_label("SystemOverloadedError")
         or error.has_error_label("UnknownTransactionCommitResult")
     )
 
 
+def _is_unreplicated(error: errors.OperationFailure) -> bool:
+    details = error.details or {}
+    return isinstance(error, errors.WriteConcernError) or bool(
+        details.get("writeConcernError") or details.get("writeConcernErrors")
+    )
+
+
+def check_write_concern(reply: Mapping[str, Any]) -> None:
+    """Raise the driver's error for a reply to `Database.command`, which does not check this."""
+    if failure := reply.get("writeConcernError"):
+        raise errors.WriteConcernError(failure.get("errmsg"), failure.get("code"), failure)
+
+
+def is_dns_failure(text: str) -> bool:
+    """The driver reports a failed SRV lookup like an invalid setting."""
+    return bool(re.search("DNS|resolution lifetime|nameservers", text))
+
+
+def summary(error: Exception) -> str:
+    """Return the message of a driver's error, without its settings, topology and raw reply."""
+    details = _details(error)
+    if details.get("code") == INTERRUPTED:
+        return "a shard did not respond within the timeout, or the operation was killed"
+    if isinstance(error, errors.ExecutionTimeout):
+        return "the call did not finish within the timeout"
+    return _DETAILS.sub("", details.get("errmsg") or str(error))[:TEXT_MAX].rstrip(". ")
+
+
+def _details(error: Exception) -> Mapping[str, Any]:
+    details = getattr(error, "details", None)
+    if not isinstance(details, Mapping):
+        return {}
+    each = details.get("writeConcernErrors") or details.get("writeErrors") or [details]
+    # One write of a bulk that may have been executed makes the outcome of the bulk unknown.
+    first: Mapping[str, Any] = min(each, key=lambda error: error.get("code") not in _UNAVAILABLE)
+    return first
+
+
 def _unstorable(reason: str) -> SchemaError:
-    return SchemaError(f"MongoDB cannot store the document: {reason:.300}")
+    return SchemaError(f"MongoDB cannot store the document: {reason}")

@@ -13,13 +13,17 @@ from pymongo.client_session import ClientSession
 from pymongo.errors import PyMongoError
 from pymongo.read_concern import ReadConcern
 
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.mongodb.connection import MAJORITY, Connection
-from velocity.py.mongodb.errors import AbortedError
+from velocity.py.mongodb.errors import LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION, AbortedError
 
-BACKOFF_FIRST, BACKOFF_MAX = 0.002, 0.1  # seconds
-ABORT_TIMEOUT = 1.0  # seconds; the server also aborts a transaction that is too old
+# Times in seconds.
+BACKOFF_FIRST, BACKOFF_MAX = 0.002, 0.1
+ABORT_TIMEOUT_MAX = 5.0  # the server also aborts a transaction that is too old
+LIFETIME_MIN = 1.0  # the lowest transactionLifetimeLimitSeconds
+
 DOCUMENTS_PER_TIMEOUT = 500
+EXPIRIES_MAX = 2  # a failover looks like an expiry, so the first is repeated
 
 
 def time_limit(connection: Connection, documents: int) -> float:
@@ -32,20 +36,35 @@ def run(connection: Connection, work: Callable[[ClientSession], bool], seconds: 
 
     Raises UnavailableError if no attempt has committed within `seconds`.
     """
-    deadline, backoff = time.monotonic() + seconds, BACKOFF_FIRST
+    deadline, backoff, expiries = time.monotonic() + seconds, BACKOFF_FIRST, 0
     with connection.call(math.inf), connection.client.start_session() as session:
         while True:
+            began = time.monotonic()
             try:
                 return _attempt(connection, session, work, deadline)
             except AbortedError as error:
-                if time.monotonic() + 2 * backoff >= deadline:
-                    raise UnavailableError(
-                        f"the write did not commit within {seconds:.3g} s. Write fewer documents "
-                        f"at once, or retry. {error}",
-                        "not-applied",
-                    ) from error
+                now = time.monotonic()
+                is_gone = error.code in (LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION)
+                expiries += is_gone and now - began >= LIFETIME_MIN
+                if expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:
+                    raise _given_up(error, seconds, expiries) from error
+            except UnavailableError as error:
+                if expiries and error.outcome == "not-applied":
+                    raise _given_up(error, seconds, expiries) from error
+                raise
             time.sleep(random.uniform(0, backoff))
             backoff = min(2 * backoff, BACKOFF_MAX)
+
+
+def _given_up(error: UnavailableError, seconds: float, expiries: int) -> UnavailableError:
+    if expiries:
+        message = (
+            "MongoDB aborted the transaction, which must commit within the server's "
+            "transactionLifetimeLimitSeconds. Write fewer documents at once, or raise that limit"
+        )
+    else:
+        message = f"the write did not commit within {seconds:.3g} s. {error}"
+    return UnavailableError(message, "not-applied")
 
 
 def _attempt(
@@ -54,8 +73,9 @@ def _attempt(
     work: Callable[[ClientSession], bool],
     deadline: float,
 ) -> bool:
-    session.start_transaction(ReadConcern("snapshot"), MAJORITY)
+    limit = min(connection.timeout, ABORT_TIMEOUT_MAX)
     try:
+        session.start_transaction(ReadConcern("snapshot"), MAJORITY)
         with connection.call(max(deadline - time.monotonic(), BACKOFF_FIRST)):
             if not work(session):
                 return False
@@ -63,7 +83,15 @@ def _attempt(
         with connection.call(max(deadline - time.monotonic(), connection.timeout), writes=True):
             session.commit_transaction()
         return True
+    except AbortedError:
+        raise
+    except BaseException as error:
+        # The driver cannot abort once a commit has begun, nor while an interrupted command runs.
+        if not (session.in_transaction and isinstance(error, VelocityError)):
+            with suppress(PyMongoError), pymongo.timeout(limit):
+                session.client.admin.command("killSessions", [session.session_id])
+        raise
     finally:
         if session.in_transaction:
-            with suppress(PyMongoError), pymongo.timeout(ABORT_TIMEOUT):
+            with suppress(PyMongoError), pymongo.timeout(limit):
                 session.abort_transaction()

@@ -1,72 +1,129 @@
-"""Creates the driver's client from a mongodb:// URL, and keeps its secrets out of messages."""
+"""Parses a mongodb:// URL into the driver's settings, and keeps its secrets out of messages.
+
+The driver's own parser only warns about an unknown option or an invalid value, and then ignores
+it. In a malformed URL any part may belong to a password, so errors do not quote it.
+"""
 
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote_plus
 
-from pymongo import MongoClient, ReadPreference
-from pymongo.errors import PyMongoError
-from pymongo.monitoring import CommandListener
-from pymongo.uri_parser import parse_uri
-
 from velocity._core.errors import ConfigError
-from velocity.py.api.registry import ConnectOptions
+from velocity._core.suggestions import did_you_mean
 
-Client = MongoClient[dict[str, Any]]
+_PROPERTIES = "authMechanismProperties"
+_KEY_PASSWORD = "tlsCertificateKeyFilePassword"
+_PASSED = (
+    "appName", "authMechanism", _PROPERTIES, "authSource", "compressors", "connectTimeoutMS",
+    "directConnection", "heartbeatFrequencyMS", "loadBalanced", "localThresholdMS",
+    "maxConnecting", "maxIdleTimeMS", "maxPoolSize", "minPoolSize", "replicaSet", "retryReads",
+    "retryWrites", "serverMonitoringMode", "serverSelectionTimeoutMS", "socketTimeoutMS",
+    "srvMaxHosts", "srvServiceName", "timeoutMS", "tls", "tlsAllowInvalidCertificates",
+    "tlsAllowInvalidHostnames", "tlsCAFile", "tlsCRLFile", "tlsCertificateKeyFile", _KEY_PASSWORD,
+    "tlsDisableOCSPEndpointCheck", "tlsInsecure", "uuidRepresentation", "waitQueueTimeoutMS",
+    "zlibCompressionLevel",
+)  # fmt: skip
+_LOST_WRITES = "a failover could lose acknowledged writes"
+_STALE_READS = "a secondary could return outdated documents"
+# Options that the backend sets itself: the only value that a URL may give, and the reason.
+_FIXED = {
+    "w": ("majority", _LOST_WRITES),
+    "journal": ("true", _LOST_WRITES),
+    "wTimeoutMS": (None, "the timeout of velocity.connect limits each write"),
+    "readConcernLevel": ("majority", "a collection's consistency level selects the read concern"),
+    "readPreference": ("primary", _STALE_READS),
+    "readPreferenceTags": (None, _STALE_READS),
+    "maxStalenessSeconds": (None, _STALE_READS),
+}
+_NAMES = {name.lower(): name for name in (*_PASSED, *_FIXED)} | {"ssl": "tls"}
 
-HEARTBEAT_MIN = 0.5  # seconds; the driver rejects less
-_SECRET_OPTION = re.compile(r"(?:password|properties)=([^&]*)", re.IGNORECASE)
+_PARTS = re.compile(r"(?:([^/?]*)@)?([^/?]*)/?([^?]*)\??(.*)", re.DOTALL)
+_HOST = re.compile(r"(\[[\w:.%]+\]|[\w.-]+)(:\d{1,5})?|[\w.%-]+\.sock")
+_DATABASE = re.compile(r"[^\s\0/\\.\"$*<>:|?@&;=#]+")
+DATABASE_MAX = 63  # bytes
+_ESCAPE = "Percent-encode special characters in a password with urllib.parse.quote_plus"
 
 
-def location(url: str) -> str:
-    """Return the URL without its credentials and options."""
+@dataclass(frozen=True)
+class Url:
+    """A parsed URL.
+
+    Attributes:
+        location: The URL without its credentials and options.
+        settings: The credentials and options, as keyword arguments of the driver's client.
+    """
+
+    location: str
+    settings: dict[str, Any] = field(repr=False)
+
+    @property
+    def has_credentials(self) -> bool:
+        return "username" in self.settings or "authMechanism" in self.settings
+
+    def redacted(self, text: str) -> str:
+        """Remove the only secrets that the driver's errors may quote: those of a mechanism."""
+        properties = self.settings.get(_PROPERTIES, "")
+        for each in (properties, *unquote_plus(properties).split(",")):
+            if secret := each.partition(":")[2] or each:
+                text = text.replace(secret, "***")
+        return text
+
+
+def parse(url: str) -> Url:
+    """Raises ConfigError."""
     scheme, _, rest = url.partition("://")
-    return f"{scheme}://{rest.partition('?')[0].rpartition('@')[2]}"
-
-
-def new_client(url: str, options: ConnectOptions, listener: CommandListener) -> Client:
-    """Return a client that has not connected yet. Raises ConfigError."""
-    if options.tls is not None or options.token is not None:
-        raise ConfigError(
-            "tls and token do not apply to MongoDB. Put the settings in the URL, as in "
-            "mongodb://user:password@host/database?tls=true&tlsCAFile=ca.pem"
+    parts = _PARTS.fullmatch(rest)
+    assert parts is not None
+    credentials, hosts, database, query = parts.groups()
+    if not url.isprintable():
+        raise _invalid("it must have only printable characters. Remove any line break")
+    if not all(map(_HOST.fullmatch, hosts.split(","))):
+        raise _invalid(f"expected mongodb://[USER:PASSWORD@]HOST[:PORT]/DATABASE. {_ESCAPE}")
+    name = unquote_plus(database)
+    if not _DATABASE.fullmatch(name) or len(name.encode()) > DATABASE_MAX:
+        raise _invalid(
+            f"it must name a database, as in mongodb://host/database, with at most {DATABASE_MAX} "
+            f"letters, digits, _ and -{f'. {_ESCAPE}' if '@' in database + query else ''}"
         )
-    milliseconds = 1000 * options.timeout
-    defaults: dict[str, Any] = {
-        "serverSelectionTimeoutMS": milliseconds,
-        "connectTimeoutMS": milliseconds,
-        # A missed heartbeat interrupts the calls that have no time limit.
-        "heartbeatFrequencyMS": int(max(milliseconds, 1000 * HEARTBEAT_MIN)),
-        "appname": "velocitydb",
-    }
-    try:
-        parsed = parse_uri(url)
-        given = {name.lower() for name in parsed["options"]}
-        settings = {name: value for name, value in defaults.items() if name.lower() not in given}
-        client: Client = MongoClient(url, connect=False, event_listeners=[listener], **settings)
-    except (PyMongoError, ValueError, TypeError, OSError) as error:
-        raise ConfigError(f"invalid MongoDB URL: {_redacted(str(error), url)}") from None
-    if not parsed["database"] or parsed["collection"]:
-        raise ConfigError("a MongoDB URL must name a database, as in mongodb://host/database")
-    _check_guarantees(client)
-    return client
+    settings = _options(query) | ({} if credentials is None else _credentials(credentials))
+    if "tlsCertificateKeyFile" in settings:
+        settings.setdefault(_KEY_PASSWORD, "")  # or OpenSSL would prompt on the terminal
+    return Url(f"{scheme.lower()}://{hosts}/{database}", settings)
 
 
-def _check_guarantees(client: Client) -> None:
-    concern = client.write_concern.document
-    if concern.get("w", "majority") != "majority" or concern.get("j") is False:
-        raise ConfigError(
-            "w must be majority and journal must be true, or a failover could lose acknowledged "
-            "writes. Remove them from the URL"
-        )
-    if client.read_preference != ReadPreference.PRIMARY:
-        raise ConfigError("readPreference must be primary. Remove it from the URL")
+def _credentials(text: str) -> dict[str, str]:
+    user, colon, password = text.partition(":")
+    if not user or ":" in password or re.search("@|%(?![0-9A-Fa-f]{2})", text):
+        raise _invalid(f"the credentials must be USER:PASSWORD. {_ESCAPE}")
+    return {"username": unquote_plus(user)} | ({"password": unquote_plus(password)} if colon else {})
 
 
-def _redacted(text: str, url: str) -> str:
-    password = url.partition("://")[2].rpartition("@")[0].partition(":")[2]
-    for secret in filter(None, (password, *_SECRET_OPTION.findall(url))):
-        text = text.replace(secret, "***").replace(unquote_plus(secret), "***")
-    return text
+def _options(query: str) -> dict[str, str]:
+    options: dict[str, str] = {}
+    for pair in filter(None, re.split("[&;]", query)):
+        given, *values = pair.split("=")
+        name = _NAMES.get(given.lower())
+        if name is None:
+            may_be_secret = "@" in query or _KEY_PASSWORD in options or _PROPERTIES in options
+            shown = "" if may_be_secret or not (values and given.isalnum()) else f" {given!r:.60}"
+            hint = did_you_mean(given, _NAMES.values()) or (f". {_ESCAPE}" if may_be_secret else "")
+            raise _invalid(f"unknown option{shown}{hint}")
+        if len(values) != 1:
+            raise _invalid(f"{name} must have one value, as in {name}=VALUE. Write = in it as %3D")
+        value = values[0] if name == _PROPERTIES else unquote_plus(values[0])
+        if options.setdefault(name, value) != value:
+            raise _invalid(f"{name} has conflicting values")
+    for name, (required, reason) in _FIXED.items():
+        if options.pop(name, required) != required:
+            rule = f"must be {required}" if required else "must not be set"
+            raise _invalid(f"{name} {rule}, because {reason}. Remove it")
+    if re.fullmatch(r"[0.]+", options.get("connectTimeoutMS", "")):
+        raise _invalid("connectTimeoutMS must be positive, because a call could hang. Remove it")
+    return options
+
+
+def _invalid(reason: str) -> ConfigError:
+    return ConfigError(f"invalid MongoDB URL: {reason}")

@@ -1,0 +1,57 @@
+"""Observes the commands that the driver sends, which its errors do not reveal."""
+
+from __future__ import annotations
+
+import threading
+import time
+from typing import NamedTuple
+
+from pymongo import monitoring
+
+
+class Running(NamedTuple):
+    """A command that has no reply yet, and the monotonic time at which it was sent."""
+
+    event: monitoring.CommandStartedEvent
+    since: float
+
+
+class ThreadCommands(threading.local):
+    """The commands of the current thread.
+
+    Attributes:
+        sent: The number of commands that it has begun to send, including the driver's retries.
+        refused: The number of those that the server reported to have written nothing.
+        last: The name of the last command or, for a pipeline, of its first stage.
+        is_patient: Whether the current call may take longer than the database's timeout.
+    """
+
+    sent = refused = 0
+    last = ""
+    is_patient = False
+
+
+class Commands(monitoring.CommandListener):
+    """The listener of one client. `running` has the commands of patient calls, by thread."""
+
+    def __init__(self) -> None:
+        self.thread = ThreadCommands()
+        self.running: dict[int, Running] = {}
+
+    def started(self, event: monitoring.CommandStartedEvent) -> None:
+        thread, name = self.thread, event.command_name
+        thread.sent += 1
+        if name == "aggregate" and (pipeline := event.command["pipeline"]):
+            name = next(iter(pipeline[0]))
+        thread.last = name
+        if thread.is_patient:
+            self.running[threading.get_ident()] = Running(event, time.monotonic())
+
+    def succeeded(self, event: monitoring.CommandSucceededEvent) -> None:
+        if self.running:
+            self.running.pop(threading.get_ident(), None)
+
+    def failed(self, event: monitoring.CommandFailedEvent) -> None:
+        self.running.pop(threading.get_ident(), None)
+        if "NoWritesPerformed" in event.failure.get("errorLabels", ()):
+            self.thread.refused += 1
