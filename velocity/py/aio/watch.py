@@ -95,9 +95,10 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
             if sequence is not None:
                 check_main_thread()
                 left = None if deadline is None else deadline - time.monotonic()
-                if left is not None and left <= 0:
+                if left is None or left > 0:
+                    await self._wait(sequence, left)
+                elif not await self._run(self._watch._catch_up):
                     return None
-                await self._wait(sequence, left)
         return None
 
     async def _wait(self, sequence: int, timeout: float | None) -> None:

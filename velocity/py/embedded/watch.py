@@ -125,9 +125,16 @@ class Watch(Iterator[ChangeEvent]):
                 check_main_thread()
             left = SLICE if deadline is None else deadline - time.monotonic()
             if left <= 0:
-                return False
+                return self._catch_up()
             self._wait_after(sequence, min(left, SLICE))
         return True
+
+    def _catch_up(self) -> bool:
+        """Wait for acknowledged changes that are still in transit. Return False if there are none.
+
+        Only a reader that receives its changes in the background has such changes.
+        """
+        return False
 
     def _wait_after(self, sequence: int, seconds: float) -> None:
         wait_cooperatively(partial(self._reader.wait, sequence), seconds)
