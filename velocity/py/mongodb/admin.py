@@ -2,8 +2,55 @@
 
 from __future__ import annotations
 
+import os
+import time
+from typing import TYPE_CHECKING, Any
+
 from velocity.py.backends.storage.backend import StorageAdmin
+from velocity.py.backup.create import BackupReport, Progress
+from velocity.py.mongodb import backup, health, statistics
+from velocity.py.monitoring.alerts import log_changes
+from velocity.py.monitoring.call_counts import CallCounts
+from velocity.py.records.results import Health, Level, Stats
+
+if TYPE_CHECKING:
+    from velocity.py.mongodb.backend import MongoBackend
 
 
 class MongoAdmin(StorageAdmin):
     """The monitoring and maintenance calls of a MongoDB database."""
+
+    _backend: MongoBackend
+
+    def __init__(self, backend: MongoBackend) -> None:
+        super().__init__(backend)
+        self.log = CallCounts()
+        self._logged: dict[str, Level] = {}
+
+    def stats(self) -> Stats:
+        counters = statistics.counters(self._backend.connection, self._backend.definitions)
+        return Stats.of(counters, time.monotonic() - self._opened)
+
+    def health(self) -> Health:
+        checks = health.checks(self._backend.connection)
+        log_changes(self._logged, checks)
+        return Health.of(checks)
+
+    def calls(self) -> dict[str, dict[str, Any]]:
+        self._backend.check_open()
+        return self.log.calls()
+
+    def compact(self) -> int:
+        """Remove the remains of dropped collections. Return 0: MongoDB manages its own files."""
+        self._backend.definitions.sweep()
+        return 0
+
+    def backup(
+        self,
+        file: str | os.PathLike[str],
+        since: str | os.PathLike[str] | None,
+        progress: Progress | None,
+    ) -> BackupReport:
+        self._backend.check_open()
+        backend = self._backend
+        return backup.backup(backend.connection, backend.definitions, file, since, progress)

@@ -41,11 +41,16 @@ def disk_alert(directory: str) -> str | None:
     except OSError as error:  # the log's health check reports a missing directory
         reraise_interrupt(error)
         return None
-    if disk.free * DISK_PART >= disk.total or disk.free >= DISK_BYTES:
+    return space_alert(disk.free, disk.total, directory)
+
+
+def space_alert(free: int, total: int, owner: str) -> str | None:
+    """Return an alert if few of the bytes on the disk of a directory or server are free."""
+    if free * DISK_PART >= total or free >= DISK_BYTES:
         return None
     return (
-        f"warning: only {shown(disk.free)} of {shown(disk.total)} are free on the disk of "
-        f"{directory}. Free some space: writes fail when the disk is full"
+        f"warning: only {shown(free)} of {shown(total)} are free on the disk of "
+        f"{owner}. Free some space: writes fail when the disk is full"
     )
 
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import TIME_BOUNDS
 from velocity._core.errors import ConfigError, VelocityError
+from velocity.py.monitoring.measured import health_and_figures
 from velocity.py.records.results import Level, level_of
 from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
@@ -80,18 +81,18 @@ class Metrics:
 
         Yields:
             One metric family at a time. Nothing is yielded if the database is closed or its server
-            is unreachable.
+            is unreachable. During an outage of MongoDB, the health checks are still yielded.
         """
         db = self._db()
         if db is None or db.closed:
             return
         try:
-            stats, checks, calls = db.stats(), db.health().checks, db.calls()
+            (health, figures), calls = health_and_figures(db), db.calls()
             node = db.config.cluster is not None
             members, lags = (db.cluster.members(), db.cluster.lags()) if node else ([], {})
         except VelocityError:  # concurrently closed, or the server is unreachable
             return
-        numbers = {**vars(stats), **stats.extra}
+        numbers = {name: value for name, value in figures.items() if value is not None}
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
         for name, (of, help) in GAUGES.items():
             if of in numbers:  # a backend without an engine lacks some
@@ -100,8 +101,8 @@ class Metrics:
         for name, (of, help) in COUNTERS.items():
             if of in numbers:
                 yield counter(f"velocity_{name}", help, value=numbers[of])
-        if stats.segments:
-            late = stats.sequence - stats.durable_sequence
+        if numbers.get("segments"):
+            late = numbers["sequence"] - numbers["durable_sequence"]
             yield gauge("velocity_unsynced_batches", "Batches not yet synced to disk.", value=late)
         memory = gauge("velocity_memory_bytes", "Memory use in bytes, by component.", labels=["of"])
         for part in MEMORY:
@@ -114,16 +115,27 @@ class Metrics:
         warning = gauge(
             "velocity_warning", "1 if the health check reports a warning, else 0.", labels=["check"]
         )
-        for check, text in checks.items():
+        for check, text in health.checks.items():
             healthy.add_metric([check], level_of(text) is not Level.ERROR)
             warning.add_metric([check], level_of(text) is Level.WARNING)
         yield healthy
         yield warning
         if node:
-            yield gauge("velocity_term", "Current Raft term.", value=numbers["term"])
+            if "term" in numbers:
+                yield gauge("velocity_term", "Current Raft term.", value=numbers["term"])
             yield from self._members(members, lags)
+        if "shard_documents" in numbers:
+            yield self._shards(numbers["shard_documents"])
         if calls:
             yield from self._calls(calls)
+
+    def _shards(self, documents: Mapping[str, int]) -> Any:
+        stored = self._families.GaugeMetricFamily(
+            "velocity_shard_documents", "Number of documents on a MongoDB shard.", labels=["shard"]
+        )
+        for shard, count in documents.items():
+            stored.add_metric([shard], count)
+        return stored
 
     def _members(self, members: Sequence[Member], lags: Mapping[str, float]) -> Iterator[Any]:
         """Yield the metrics of the members, as seen by this node."""
@@ -151,9 +163,12 @@ class Metrics:
 
     def _calls(self, calls: dict[str, dict[str, Any]]) -> Iterator[Any]:
         histogram = self._families.HistogramMetricFamily
-        syncs = calls.pop("sync")
-        help = "Latency of write-ahead log syncs in seconds."
-        yield histogram("velocity_sync_seconds", help, _cumulated(syncs["times"]), syncs["seconds"])
+        if syncs := calls.pop("sync", None):
+            help, buckets = (
+                "Latency of write-ahead log syncs in seconds.",
+                _cumulated(syncs["times"]),
+            )
+            yield histogram("velocity_sync_seconds", help, buckets, syncs["seconds"])
         counted = self._families.CounterMetricFamily(
             "velocity_calls", "Number of calls, by kind.", labels=["call"]
         )

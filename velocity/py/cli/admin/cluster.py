@@ -12,7 +12,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin.certificates import checked_host, make_certificates, renew_certificates
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.database import check_exists, connect_to
+from velocity.py.cli.common.database import MONGODB, check_exists, connect_to
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, print_result
 from velocity.py.cli.common.options import (
@@ -20,6 +20,7 @@ from velocity.py.cli.common.options import (
     add_connection,
     add_data_dir,
     add_json,
+    address_of_server,
     data_dir,
 )
 from velocity.py.cli.common.table import on_terminal, print_table
@@ -174,7 +175,7 @@ def _add_certificate_actions(actions: Any) -> None:
 
 
 def _add_node_connection(parser: Parser) -> None:
-    add_connection(parser, "address of any running node (required)")
+    add_connection(parser, "address of any running node")
 
 
 @contextmanager
@@ -186,7 +187,12 @@ def _connect_to_node(options: argparse.Namespace) -> Iterator[VelocityDB]:
         except ConfigError as error:
             if "not part of a cluster" not in str(error):
                 raise
-            where = "" if "://" in options.connect else f" at {options.connect}"  # no passwords
+            address = str(address_of_server(options))
+            if address.lower().startswith(MONGODB):
+                raise InputError(
+                    "a MongoDB database has no VelocityDB nodes. Manage it with MongoDB's tools"
+                ) from None
+            where = "" if "://" in address else f" at {address}"  # no passwords
             raise InputError(
                 f"the server{where} is not a cluster node. "
                 "Start it with `velocity serve --node-id NAME`"

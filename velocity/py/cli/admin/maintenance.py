@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
-from dataclasses import asdict
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from velocity._core.engine import directory_owner
@@ -13,7 +13,15 @@ from velocity.py.backup.verify import verify
 from velocity.py.cli.common.database import check_exists, open_database
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted, human_size
-from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
+from velocity.py.cli.common.options import (
+    add_command,
+    add_database,
+    add_files,
+    add_json,
+    address_of_server,
+    data_dir,
+)
+from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.runtime.aliases import without_aliases
 
 
@@ -54,41 +62,44 @@ def add_commands(commands: Any) -> None:
 
 def run_status(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
-        health, stats = db.health(), db.stats()
-        _, holder = directory_owner(engine_of(db)) if options.connect is None else (None, "")
-    facts = {
-        "ok": health.ok,
-        "checks": health.checks,
-        "in_use": holder or None,
-        "collections": stats.collections,
-        "documents": stats.documents,
-        "disk_usage": stats.disk_usage,
-    }
+        health, counters = health_and_figures(db)
+        is_local = address_of_server(options) is None
+        _, holder = directory_owner(engine_of(db)) if is_local else (None, "")
+    sizes = {name: counters.get(name) for name in ("collections", "documents", "disk_usage")}
+    facts = {"ok": health.ok, "checks": health.checks, "in_use": holder or None, **sizes}
     lines = [f"in use: {holder}"] if holder else []
     lines += ["ok" if health.ok else "problems found"]
     lines += [f"  {check}: {text}" for check, text in without_aliases(health.checks).items()]
-    lines += [
-        f"  collections: {stats.collections:,}",
-        f"  documents: {stats.documents:,}",
-        f"  disk: {human_size(stats.disk_usage)}",
-    ]
+    if counters:
+        lines += [f"  {name}: {counters[name]:,}" for name in ("collections", "documents")]
+    if sizes["disk_usage"] is not None:
+        lines += [f"  disk: {human_size(sizes['disk_usage'])}"]
     print_result(options, facts, *lines)
     return 0 if health.ok else 1
 
 
 def run_stats(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
-        counters = asdict(db.stats())
-    counters.update(counters.pop("extra"))
+        counters = figures(db.stats())
     if options.json:
         print(json.dumps(counters, default=str))
         return 0
-    counters = without_aliases(counters)
-    width = max(map(len, counters))
-    for name, value in counters.items():
-        formatted = f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
+    rows = dict(_rows(without_aliases(counters)))
+    width = max(map(len, rows))
+    for name, formatted in rows.items():
         print(f"{name:{width}}  {formatted:>18}")
     return 0
+
+
+def _rows(counters: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the name and the formatted value of each measured figure."""
+    for name, value in counters.items():
+        if isinstance(value, Mapping):
+            yield from _rows(value, f"{prefix}{name}.")
+        elif isinstance(value, list):
+            yield prefix + name, ", ".join(map(str, value))
+        elif value is not None:
+            yield prefix + name, f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
 
 
 def run_compact(options: argparse.Namespace) -> int:

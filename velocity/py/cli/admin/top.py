@@ -15,9 +15,17 @@ from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.cli.common.database import open_database, through_owner
 from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import human_size
-from velocity.py.cli.common.options import add_command, add_database, add_json, data_dir, token_of
+from velocity.py.cli.common.options import (
+    add_command,
+    add_database,
+    add_json,
+    address_of_server,
+    data_dir,
+    token_of,
+)
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.embedded.call_stats import quantile
+from velocity.py.monitoring.measured import health_and_figures
 from velocity.py.runtime.aliases import ALIASES
 
 CLEAR = "\x1b[H\x1b[J"
@@ -60,16 +68,19 @@ def add_commands(commands: Any) -> None:
 
 def run_top(options: argparse.Namespace) -> int:
     with _open(options) as db, suppress(KeyboardInterrupt):
-        if isinstance(db._backend, StorageBackend):  # its change counts are timestamps
+        sample, rates_of, draw = _sample, _rates, _draw
+        if not db.capabilities.change_count:
+            sample, rates_of, draw = _sample_sizes, _growth, _draw_sizes
+        elif isinstance(db._backend, StorageBackend):  # its change counts are timestamps
             raise unsupported("top")
-        before = _sample(db)
+        before = sample(db)
         refreshes = 0
         while options.count is None or refreshes < options.count:
             time.sleep(max(0.0, options.interval))
-            now = _sample(db)
-            rates = _rates(before, now)
+            now = sample(db)
+            rates = rates_of(before, now)
             if on_terminal() and not options.json:
-                _draw(now, rates)
+                draw(now, rates)
             else:
                 print(dump_json({**now, "rates": rates}), flush=True)
             before = now
@@ -79,7 +90,7 @@ def run_top(options: argparse.Namespace) -> int:
 
 def _open(options: argparse.Namespace) -> VelocityDB:
     """Prefer a connection to the owner, whose counters cover more than a read-only process's."""
-    is_local = options.connect is None
+    is_local = address_of_server(options) is None
     owner = through_owner(data_dir(options), token_of(options)) if is_local else None
     return owner or open_database(options, read_only=True)
 
@@ -158,12 +169,15 @@ def _duration(seconds: float) -> str:
     return f"{seconds * factor:.3g} {unit}"
 
 
+def _draw_heading(now: dict[str, Any]) -> None:
+    state = "healthy" if now["ok"] else "unhealthy: run velocity status for details"
+    print(f"{CLEAR}{time.strftime('%H:%M:%S')}  {state}\n")
+
+
 def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
     changes = rates["changes"]
     hits = f"{100 * now['hits'] / now['reads']:.1f} %" if now["reads"] else "-"
-    print(CLEAR, end="")
-    state = "healthy" if now["ok"] else "unhealthy: run velocity status for details"
-    print(f"{time.strftime('%H:%M:%S')}  {state}\n")
+    _draw_heading(now)
     names = ["changes/s", "reads/s", "cache hits", "documents", "memory", "disk", "garbage"]
     row = [
         f"{sum(changes.values()):,.0f}",
@@ -186,3 +200,39 @@ def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
         collections = now["collections"]
         rows = [[n, f"{changes[n]:,.0f}", f"{collections[n]['documents']:,}"] for n in shown]
         print_table(["collection", "changes/s", "documents"], rows)
+
+
+# --- for a database that does not count changes, whose calls only its other clients know ---
+
+
+def _sample_sizes(db: VelocityDB) -> dict[str, Any]:
+    """The sizes are None during an outage."""
+    health, figures = health_and_figures(db)
+    return {
+        "time": time.time(),
+        "ok": health.ok,
+        "documents": figures.get("documents"),
+        "disk": figures.get("disk_usage"),
+        "shards": figures.get("shard_documents", {}),
+    }
+
+
+def _growth(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
+    """Compute the net change of the number of documents per second."""
+    if before["documents"] is None or now["documents"] is None:
+        return {"growth": None}
+    seconds = max(now["time"] - before["time"], 1e-3)
+    return {"growth": round((now["documents"] - before["documents"]) / seconds, 1)}
+
+
+def _draw_sizes(now: dict[str, Any], rates: dict[str, Any]) -> None:
+    _draw_heading(now)
+    row = [
+        "-" if now["documents"] is None else f"{now['documents']:,}",
+        "-" if rates["growth"] is None else f"{rates['growth']:+,.0f}",
+        "-" if now["disk"] is None else human_size(now["disk"]),
+    ]
+    print_table(["documents", "growth/s", "disk"], [row])
+    if now["shards"]:
+        print()
+        print_table(["shard", "documents"], [[n, f"{c:,}"] for n, c in now["shards"].items()])

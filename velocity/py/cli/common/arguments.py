@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
 from velocity._core.suggestions import did_you_mean, nearest
+from velocity.py.cli.common import redaction
 from velocity.py.runtime.aliases import spellings
 
 EXIT_INPUT = 2
@@ -73,12 +74,14 @@ class Parser(argparse.ArgumentParser):
         return {name: action for name, action in options if name not in self._compatibility_options}
 
     def error(self, message: str) -> NoReturn:
+        message = redaction.redacted(message)
         self.exit(EXIT_INPUT, f"{self.prog}: {message} (see {self.prog} --help)\n")
 
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[argparse.Namespace, list[str]]:
         words = sys.argv[1:] if args is None else args
+        redaction.register(words)
         return super().parse_known_args(self._options_first(words), namespace)
 
     def _options_first(self, words: Sequence[str]) -> list[str]:
@@ -129,6 +132,8 @@ class Parser(argparse.ArgumentParser):
             return f". Put it after the {self._command_noun}"
         if name in ("-d", "--data-dir") and "--connect" in self.visible_options:
             return ". Use --connect with the address of a running node"
+        if name == "--connect":
+            return ". This command does not connect to a database"
         names = [each for each in self._options() if spellings(each)[0] in self.visible_options]
         if hint := _suggest_current(name, [each for each in names if each.startswith("--")]):
             return hint

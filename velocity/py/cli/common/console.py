@@ -9,6 +9,7 @@ from typing import IO, TextIO
 from tqdm import tqdm
 
 from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.redaction import redacted
 
 
 def standard_input() -> TextIO:
@@ -29,8 +30,8 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
 
 
 def print_notice(text: str) -> None:
-    """Print a line on stderr, above the progress bar."""
-    tqdm.write(text, file=sys.stderr)
+    """Print a line on stderr, above the progress bar, without the passwords of URLs."""
+    tqdm.write(redacted(text), file=sys.stderr)
 
 
 class Progress:

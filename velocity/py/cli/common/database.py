@@ -19,7 +19,9 @@ from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import (
+    CONNECT_TIMEOUT,
     DEFAULT_MODE,
+    address_of_server,
     data_dir,
     tls_of,
     token_of,
@@ -28,9 +30,10 @@ from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.client.connection import connected_to
 from velocity.py.records.enums import Consistency
 from velocity.py.shared.owner import SOCKET
-from velocity.py.wire.addresses import address_of
+from velocity.py.wire.addresses import UNIX, address_of
 
 MANIFEST = "MANIFEST"  # the file that marks a data directory
+MONGODB = "mongodb://", "mongodb+srv://"
 NAMES_SHOWN = 10
 TIMEOUT = 10.0  # seconds to wait for the owner of a directory
 
@@ -56,7 +59,7 @@ def open_database(
     With `create`, create the database if it does not exist. With `read_only`, write no files, so
     that another user's directory gets none that belong to this user.
     """
-    if options.connect is not None:
+    if address_of_server(options) is not None:
         return connect_to(options)
     path = data_dir(options)
     if not create:
@@ -83,11 +86,23 @@ def through_owner(path: str, token: str | None) -> VelocityDB | None:
 
 
 def connect_to(options: argparse.Namespace) -> VelocityDB:
-    if options.connect is None:
+    address = address_of_server(options)
+    if address is None:
         raise InputError("no address given. Use --connect HOST:PORT")
     if options.data_dir is not None:
         raise InputError("--connect and --data-dir cannot be used together")
-    return connect(options.connect, tls=tls_of(options), token=token_of(options))
+    if "://" not in address and "@" in address and not address.startswith(UNIX):
+        raise InputError(
+            "an address with credentials must be a URL, such as mongodb://user:password@host/db"
+        )
+    # The token in the environment is meant for VelocityDB servers.
+    ignores_token = address.lower().startswith(MONGODB) and options.token_file is None
+    return connect(
+        address,
+        tls=tls_of(options),
+        timeout=CONNECT_TIMEOUT if options.timeout is None else options.timeout,
+        token=None if ignores_token else token_of(options),
+    )
 
 
 def collection_of(db: VelocityDB, name: str) -> Collection:

@@ -9,9 +9,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.connect import TOKEN_MAX
+from velocity.py.cli.common import redaction
 from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.settings import Settings, warn
+from velocity.py.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
 from velocity.py.config.tls import TLSConfig
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import spellings
@@ -19,6 +20,8 @@ from velocity.py.runtime.aliases import spellings
 DEFAULT_MODE = StorageMode.PERSISTENT.value
 _DURABLE_MODES = [mode.value for mode in StorageMode if mode.durable]
 HELP_WIDTH = 78
+CONNECT_VARIABLE = "VELOCITY_CONNECT"
+CONNECT_TIMEOUT = 5.0  # seconds
 TOKEN_VARIABLE = "VELOCITY_TOKEN"
 
 
@@ -103,7 +106,16 @@ def add_files(parser: Parser, help: str) -> None:
 def add_connection(parser: Parser, help: str) -> None:
     """Add --connect, with the given help, and a client's credentials."""
     group = parser.add_argument_group("connection")
-    group.add_argument("--connect", metavar="ADDRESS", help=help)
+    parser.set_defaults(connects=True)
+    group.add_argument(
+        "--connect", metavar="ADDRESS", help=f"{help} (${CONNECT_VARIABLE} is used by default)"
+    )
+    group.add_argument(
+        "--timeout",
+        type=float,
+        metavar="SECONDS",
+        help=f"time to wait for the server to respond ({CONNECT_TIMEOUT:g} by default)",
+    )
     add_tls(
         group,
         "CA certificate used to verify the server",
@@ -121,6 +133,31 @@ def add_tls(parser: Any, ca: str, cert: str, key: str) -> None:
     """Add the options for the files of a TLSConfig. The arguments are their help texts."""
     for name, help in (("ca", ca), ("cert", cert), ("key", key)):
         parser.add_argument(f"--tls-{name}", metavar="FILE", help=help)
+
+
+def add_unsharded(parser: Parser) -> None:
+    parser.add_argument(
+        "--unsharded",
+        action="store_true",
+        help="on a sharded MongoDB, keep a new collection on one shard, which suits queues",
+    )
+
+
+def address_of_server(options: argparse.Namespace) -> str | None:
+    """Return the address in --connect, or else in the environment unless -d is given."""
+    address: str | None = getattr(options, "connect", None)
+    if address is not None or options.data_dir is not None or "connects" not in options:
+        return address
+    address = os.environ.get(CONNECT_VARIABLE, "").strip()
+    if not address:
+        return None
+    redaction.register([address])
+    if options.on_database and os.environ.get(DATA_DIR_VARIABLE):
+        raise InputError(
+            f"{CONNECT_VARIABLE} and {DATA_DIR_VARIABLE} are both set. Unset one, or use --connect "
+            "or --data-dir"
+        )
+    return address
 
 
 def tls_of(options: argparse.Namespace) -> TLSConfig | None:
@@ -176,9 +213,14 @@ def warn_of_unused_flags(options: argparse.Namespace) -> None:
     """Warn of the flags of add_database that do not apply to this invocation."""
     if not options.on_database or "connect" not in options:
         return
-    if options.connect is None and (options.tls_ca or options.tls_cert or options.tls_key):
+    is_remote = options.connect is not None or (
+        options.data_dir is None and "connects" in options and os.environ.get(CONNECT_VARIABLE)
+    )
+    if not is_remote and (options.tls_ca or options.tls_cert or options.tls_key):
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect without --connect")
-    if options.storage_mode and options.connect is not None:
+    if not is_remote and getattr(options, "timeout", None) is not None:
+        warn(options, "--timeout has no effect without --connect")
+    if options.storage_mode and is_remote:
         warn(options, "--storage-mode has no effect with --connect")
     elif options.storage_mode and options.command in ("verify", "restore"):
         warn(options, "--storage-mode has no effect on this command")

@@ -11,12 +11,14 @@ from dataclasses import fields
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
+from velocity.py.cli.common import redaction
 from velocity.py.config.settings import IN_MEMORY, Config, read_settings
 from velocity.py.records.enums import StorageMode
 
 DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"
 
 _NAMES = [field.name for field in fields(Config)]
+_URL = re.compile(r"[\w+.-]+://")
 _ENVIRONMENT, _FILE, _FLAG = range(3)  # in order of precedence
 _TABLES = ("cluster", "cluster.tls")  # combined key by key, under names such as cluster.listen
 
@@ -28,7 +30,7 @@ class _Given(NamedTuple):
 
 
 def warn(options: argparse.Namespace, text: str) -> None:
-    print(f"velocity {options.command}: warning: {text}", file=sys.stderr)
+    print(redaction.redacted(f"velocity {options.command}: warning: {text}"), file=sys.stderr)
 
 
 class Settings:
@@ -40,6 +42,7 @@ class Settings:
         self._options = options
         self._given: dict[str, _Given] = {}
         if options.on_database and (directory := os.environ.get(DATA_DIR_VARIABLE)):
+            redaction.register([directory])
             self._set("data_dir", _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE))
         path = getattr(options, "config", None)
         if path is not None:
@@ -78,6 +81,8 @@ class Settings:
             raise ConfigError(f"no data directory given. Use --data-dir or set {DATA_DIR_VARIABLE}")
         if self._given["data_dir"].precedence == _FILE:
             return path
+        if _URL.match(path) and not os.path.exists(path):
+            raise ConfigError("the data directory must be a path, got a URL. Pass it to --connect")
         return os.path.expanduser(path)  # shells do not expand --data-dir=~/data
 
     def config(self, **defaults: Any) -> Config:

@@ -64,4 +64,4 @@ def collection_to_write(options: argparse.Namespace, db: VelocityDB, name: str) 
     with suppress(NotFoundError, UnavailableError):  # an unknown name requires a majority
         return db.collection(name)
     with warn_if_unreplicated(options, db, name):
-        return db.create_collection(name, if_not_exists=True)
+        return db.create_collection(name, if_not_exists=True, shard=not options.unsharded)

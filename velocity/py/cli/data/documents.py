@@ -12,7 +12,13 @@ from velocity.py.cli.common.console import standard_input
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, load_fields, print_result
-from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
+from velocity.py.cli.common.options import (
+    add_collection,
+    add_command,
+    add_database,
+    add_json,
+    add_unsharded,
+)
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.formats.json_values import decoded
 
@@ -46,6 +52,7 @@ def add_commands(commands: Any) -> None:
         metavar="SECONDS",
         help="time until the document expires (never by default)",
     )
+    add_unsharded(parser)
     add_json(parser)
 
     parser = add_command(

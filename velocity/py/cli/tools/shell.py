@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
+from velocity.py.cli.common import redaction
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
@@ -50,12 +52,13 @@ def run_shell(options: argparse.Namespace, program: Parser, main: Main) -> int:
         for line in _lines(interactive):
             try:
                 words = split(line)
+                redaction.register(words)
                 if words[:1] and words[0] in EXIT_COMMANDS:
                     return code
                 if words:
                     code = _run(words, database, program, main)
             except InputError as error:
-                print(error, file=sys.stderr)
+                print_notice(str(error))
                 code = EXIT_INPUT
     return code
 
@@ -101,9 +104,9 @@ def _database_arguments(options: argparse.Namespace) -> list[str]:
     """Return the arguments that select the shell's database, to pass to every command."""
     arguments = []
     credentials = "tls_ca", "tls_cert", "tls_key", "token_file"
-    for name in ("data_dir", "storage_mode", "connect", *credentials):
+    for name in ("data_dir", "storage_mode", "connect", "timeout", *credentials):
         if value := getattr(options, name):
-            arguments += [f"--{name.replace('_', '-')}", value]
+            arguments += [f"--{name.replace('_', '-')}", str(value)]
     return arguments
 
 
@@ -188,6 +191,9 @@ class _Prompt:
         if self._readline is None:
             return
         self._readline.set_completer(None)
+        for at in reversed(range(self._readline.get_current_history_length())):
+            if any(map(redaction.has_secret, self._readline.get_history_item(at + 1).split())):
+                self._readline.remove_history_item(at)
         try:
             self._file.parent.mkdir(parents=True, exist_ok=True)
             self._readline.set_history_length(HISTORY_MAX)

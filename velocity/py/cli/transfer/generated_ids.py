@@ -17,7 +17,7 @@ from contextlib import suppress
 from hashlib import blake2b
 from typing import IO
 
-from velocity.py.cli.common.options import data_dir
+from velocity.py.cli.common.options import address_of_server, data_dir
 from velocity.py.cli.common.settings import warn
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 from velocity.py.values.ids import encode
@@ -31,7 +31,7 @@ def seed_directory(options: argparse.Namespace) -> str | None:
 
     Returns None, with a warning, if that cannot be created.
     """
-    if options.connect is None:
+    if address_of_server(options) is None:
         return data_dir(options)
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     directory = os.path.join(state, "velocity")

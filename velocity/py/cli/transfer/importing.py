@@ -41,6 +41,8 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
+    add_unsharded,
+    address_of_server,
     check_minimum,
     data_dir,
 )
@@ -97,6 +99,7 @@ def add_commands(commands: Any) -> None:
         **one_of(["stop", "skip"]),
     )
     add("--insert-only", action="store_true", help="skip documents whose id already exists")
+    add_unsharded(parser)
     add("--dry-run", action="store_true", help="validate the file without storing anything")
     add("--clean", action="store_true", help="trim strings and normalize spaces and accents")
     add(
@@ -243,7 +246,7 @@ class _Importer:
                 if not self._plain and is_schema_line(value):
                     name = self._target(value["collection"])
                     with warn_if_unreplicated(self._options, db, name):
-                        create_collection(db, name, value)
+                        create_collection(db, name, value, not self._options.unsharded)
                     continue
                 document = self._document(position, value, source.wrappers)
                 size = (size if batch else 0) + len(encoded({"fields": document.fields}))
@@ -429,7 +432,7 @@ def _with_free_ids(
 @contextmanager
 def _open_target(options: argparse.Namespace) -> Iterator[VelocityDB | None]:
     """Open the target database read-only. Yield None if it does not exist yet."""
-    if options.connect or os.path.exists(os.path.join(data_dir(options), MANIFEST)):
+    if address_of_server(options) or os.path.exists(os.path.join(data_dir(options), MANIFEST)):
         with open_database(options, read_only=True) as target:
             yield target
     else:

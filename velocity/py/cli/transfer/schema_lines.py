@@ -36,14 +36,15 @@ def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
             }
             for each in collection.indexes
         ],
+        **({} if collection._sharded else {"shard": False}),
     }
 
 
 def is_schema_line(value: Any) -> bool:
-    return isinstance(value, dict) and value.keys() == _KEYS
+    return isinstance(value, dict) and value.keys() - {"shard"} == _KEYS
 
 
-def create_collection(db: VelocityDB, name: str, line: dict[str, Any]) -> None:
+def create_collection(db: VelocityDB, name: str, line: dict[str, Any], shard: bool) -> None:
     """Create the collection that a line describes, under `name`, and its missing indexes."""
     schema, indexes = line["schema"], line["indexes"]
     if not isinstance(indexes, list) or not all(map(_is_index, indexes)):
@@ -52,8 +53,13 @@ def create_collection(db: VelocityDB, name: str, line: dict[str, Any]) -> None:
         schema["fields"] = {key: _decoded(field) for key, field in schema["fields"].items()}
         if name != line["collection"]:
             schema["name"] = name
+    shard = shard and line.get("shard", True)
     collection = db.create_collection(
-        name, schema, consistency=line["consistency"], if_not_exists=True
+        name,
+        schema,
+        consistency=line["consistency"],
+        if_not_exists=True,
+        shard=shard,
     )
     existing = [index.name for index in collection.indexes]
     for index in indexes:

@@ -1,0 +1,87 @@
+"""URLs as arguments and in the environment. No message shows their passwords."""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+
+import pytest
+
+import velocity
+from support.processes.terminal import run_on_terminal
+from velocity.py.cli import main
+
+MISPLACED = [
+    "URL", "stat --connect URL", "stats URL", "stats --conect=URL", "stats --connectURL",
+    "stats -d shop URL", "-d URL stats", "verify -d URL", "restore -d new URL", "repair URL new",
+    "backup -d shop URL", "import -d shop URL", "export -d shop -o URL", "count -d shop URL",
+    "scan -d shop users --limit URL", "export -d shop --format URL", "cluster URL",
+    "bench --connect URL", "serve --connect URL", "verify --connect URL", "stats --connect URL",
+]  # fmt: skip
+# None of them is valid, so no command opens a connection.
+URLS = [
+    "mongdb://ada:hunter2@localhost/shop",
+    "mongodb:/ada:hunter2@localhost:1/shop",
+    "mongodb//ada:hunter2@localhost:1/shop",
+    "ada:hunter2@localhost:1/shop",
+    "mongdb://ada:" + "hunter2" * 20 + "@localhost/shop",
+    "mongdb://ada:a@b:c/d  '\"\\hunter2@localhost/shop",
+    "mongdb://localhost/shop?tlsCertificateKeyFilePassword=hunter2&tls=true",
+]
+
+
+@pytest.fixture(autouse=True)
+def shop(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
+    with velocity.open("shop") as db:
+        db.create_collection("users").put("ada", {})
+
+
+def exit_code(words):
+    try:
+        return main(words)
+    except SystemExit as end:
+        return end.code
+
+
+@pytest.mark.parametrize("line", MISPLACED)
+def test_errors_do_not_show_a_password(line, capsys):
+    for url in URLS:
+        assert exit_code([word.replace("URL", url) for word in line.split()]) in (1, 2)
+        out, err = capsys.readouterr()
+        assert err and "hunter" not in out + err
+
+
+def test_a_url_does_not_become_a_directory(capsys):
+    assert main(["put", "-d", URLS[0], "users", "ada", "{}"]) == 2
+    assert "Pass it to --connect" in capsys.readouterr().err
+    assert os.listdir() == ["shop"]
+
+
+def test_the_shell_does_not_show_a_password(monkeypatch, capsys):
+    monkeypatch.setattr(sys, "stdin", io.StringIO("mongodb://eve:hunter3@localhost/shop\n"))
+    assert main(["shell", "-d", "shop"]) == 2
+    assert "unknown command 'mongodb://eve:***@localhost/shop'" in capsys.readouterr().err
+
+
+def test_the_history_omits_lines_with_a_password(tmp_path):
+    pytest.importorskip("readline")
+    lines = f"count users\nstats --connect {URLS[0]}\nexit\n".encode()
+    command = [sys.executable, "-m", "velocity", "shell", "-d", "shop"]
+    run_on_terminal(command, answer=lines, env=os.environ | {"XDG_STATE_HOME": str(tmp_path)})
+    history = (tmp_path / "velocity" / "history").read_text()
+    assert "count" in history and "hunter" not in history
+
+
+def test_the_address_can_be_in_the_environment(monkeypatch, capsys):
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        monkeypatch.setenv("VELOCITY_CONNECT", server.addresses[0])
+        assert main(["put", "users", "bob", "{}"]) == 0
+        assert list(db["users"]) == ["bob"]
+        assert main(["get", "-d", "shop", "users", "ada"]) == 0
+        monkeypatch.setenv("VELOCITY_DATA_DIR", "shop")
+        assert main(["verify"]) == 0
+        assert main(["delete", "users", "bob"]) == 2
+        assert "are both set" in capsys.readouterr().err
