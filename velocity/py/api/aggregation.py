@@ -8,7 +8,7 @@ counts and many groups run entirely in the core.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import NotFoundError, QueryError
@@ -34,8 +34,8 @@ _PASS_THROUGH = (Match, SortStage, TopSort, Skip, Limit)
 class _Collections:
     """The view of the database that stages use."""
 
-    def __init__(self, source: Collection) -> None:
-        self._source = source
+    def __init__(self, source: Collection, streams: ExitStack) -> None:
+        self._source, self._streams = source, streams
         self._found: dict[str, Collection] = {}  # finding one may take a read barrier
 
     def existing(self, name: str) -> Collection | None:
@@ -54,18 +54,25 @@ class _Collections:
         collection = self.existing(name) if name else None
         if collection is None:
             return run_stages(stages, ())
-        found, rest = _push_down(collection, stages)
+        found, rest = _push_down(collection, stages, self._streams)
         return run_stages(rest, found)
 
-    def indexed(self, name: str, path: str) -> int:
+    def is_indexed(self, name: str, path: str) -> bool:
         collection = self.existing(name)
         if collection is None:
-            return 0
-        known = any(
+            return False
+        return path == "_id" or any(
             index.where is None and index.fields[0].removeprefix("-") == path
             for index in collection.indexes
         )
-        return len(collection) if known or path == "_id" else 0
+
+    def size(self, name: str) -> int:
+        collection = self.existing(name)
+        return 0 if collection is None else len(collection)
+
+    @property
+    def join_batch(self) -> int:
+        return self._source._join_batch
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         collection = self.existing(name)
@@ -82,19 +89,23 @@ class _Collections:
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
-    context = Context(Compiler(""), _Collections(collection))
+    streams = ExitStack()  # a later stage may fail, or stop before the end of its input
+    context = Context(Compiler(""), _Collections(collection, streams))
     try:
         stages = compile_stages(context, plain(pipeline, collection._backend.default))
     except RecursionError:
         raise QueryError("the pipeline is nested too deeply") from None
-    found, rest = _push_down(collection, stages)
-    results = run_stages(rest, found)
-    if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
-        return list(results)
-    return [copied(document) for document in results]  # so that no object is shared
+    with streams:
+        found, rest = _push_down(collection, stages, streams)
+        results = run_stages(rest, found)
+        if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
+            return list(results)
+        return [copied(document) for document in results]  # so that no object is shared
 
 
-def _push_down(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fields], list[Stage]]:
+def _push_down(
+    collection: Collection, stages: list[Stage], streams: ExitStack
+) -> tuple[Iterable[Fields], list[Stage]]:
     """Push the leading stages down to the collection. Return their output and the other stages."""
     rest = list(stages)
     filter: Any = {}
@@ -112,8 +123,8 @@ def _push_down(collection: Collection, stages: list[Stage]) -> tuple[Iterable[Fi
     order, skip, limit = _pop_sort_and_slice(rest)
     if not filter and not order and not skip and limit is None:
         return _as_fields(collection.values()), rest
-    found = collection._backend.find(collection, filter, order or None, skip, limit)
-    return _as_fields(found), rest
+    found = collection._stream("aggregate", filter, order, skip, limit)
+    return _as_fields(streams.enter_context(closing(found))), rest
 
 
 def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import (
     Callable,
+    Generator,
     ItemsView,
     Iterable,
     Iterator,
@@ -16,9 +17,10 @@ from collections.abc import (
     Mapping,
     MutableMapping,
     Sequence,
+    Set,
     ValuesView,
 )
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, closing
 from html import escape
 from typing import Any, TypeVar, overload
 
@@ -49,7 +51,7 @@ from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded import columns
 from velocity.py.embedded.indexes import IndexFields, index_definition
 from velocity.py.embedded.watch import Watch
-from velocity.py.language.arguments import checked_count, checked_filter, id_range, sort_of
+from velocity.py.language.arguments import Sort, checked_count, checked_filter, id_range, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.language.operators import has_operators
 from velocity.py.language.projections import Project, part_of, projection_of, returned_part
@@ -756,6 +758,9 @@ class Collection(MutableMapping[str, Any]):
         - `why`: the reason for choosing the plan, as text.
         - `candidates`: the plans that were considered.
 
+        On MongoDB, the report has no `bounds`, `estimate` and `candidates`. Instead, `mongodb` has
+        the part of the query that the server runs, and `engine` the part that the client finishes.
+
         Args:
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
@@ -981,7 +986,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The path is invalid.
         """
-        return columns.column(path, *self._columnar(filter))
+        return columns.column(path, *self._columnar("column", filter, [path]))
 
     @intercepted
     def to_arrow(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
@@ -998,7 +1003,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
-        return columns.to_arrow(fields, *self._columnar(filter))
+        return columns.to_arrow(fields, *self._columnar("to_arrow", filter, fields))
 
     @intercepted
     def to_pandas(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
@@ -1170,6 +1175,21 @@ class Collection(MutableMapping[str, Any]):
     def _count(self, filter: Mapping[str, Any]) -> int:
         return len(self._backend.find(self, filter))
 
+    def _stream(
+        self,
+        call: str,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+        names: Set[str] | None = None,
+    ) -> Generator[Document, None, None]:
+        """Yield the result of a query for the method `call`, which needs no list of it. With
+        `names`, the documents may lack all other fields."""
+        yield from self._backend.find(self, filter, order or None, skip, limit)
+
+    _join_batch = 1  # the number of documents for which $lookup fetches the matches at once
+
     def _observed(self) -> tuple[Collection, Any]:
         """Return a handle for searches, and the `expected` of a condition "unchanged" that fails if
         their results are outdated. Call it before the searches."""
@@ -1245,12 +1265,13 @@ class Collection(MutableMapping[str, Any]):
     def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
         raise unsupported("search")
 
-    def _columnar(self, filter: Filter) -> tuple[ColumnsBase, Filter]:
+    def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
         """An engine's collection that has the matching documents, and the filter left to apply."""
+        names = columns.names_needed(fields)
         if filter is None:
-            return columns.in_memory(self.name, self.scan()), None
-        found = self._backend.find(self, self._plain_filter(filter))
-        return columns.in_memory(self.name, found), None
+            return columns.in_memory(self.name, self.scan(), names), None
+        with closing(self._stream(call, self._plain_filter(filter), names=names)) as found:
+            return columns.in_memory(self.name, found, names), None
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""

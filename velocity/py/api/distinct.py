@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.language.arguments import check_path
@@ -45,7 +46,8 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
 
 def _each(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterator[Any]:
     parts = field.split(".")
-    for document in collection._backend.find(collection, filter):
-        for leaf in leaves({**document.fields, ID: document.id}, parts):
-            if leaf is not MISSING:
-                yield leaf
+    with closing(collection._stream("distinct", filter, names={parts[0]})) as documents:
+        for document in documents:
+            for leaf in leaves({**document.fields, ID: document.id}, parts):
+                if leaf is not MISSING:
+                    yield leaf

@@ -56,9 +56,9 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
     def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
         return search(self, text, fields, limit)
 
-    def _columnar(self, filter: Filter) -> tuple[ColumnsBase, Filter]:
+    def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
         if isinstance(filter, Mapping) and names_id(filter):  # encoded documents have no "_id"
-            return super()._columnar(filter)
+            return super()._columnar(call, filter, fields)
         return self, filter
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:

@@ -50,30 +50,29 @@ def quantile(times: Sequence[int], part: float) -> float:
 def log_slow_query(collection: Queries, call: str, seconds: float, what: Any, sort: Any) -> None:
     """Log and record a slow query. `what` is its filter, pipeline or search text."""
     plan = _plan(collection, what, sort)
+    entry = report_slow_query(collection.name, call, seconds, what, sort, plan)
+    collection._engine.root.slow.appendleft(entry)  # type: ignore[attr-defined]  # an OpenEngine
+
+
+def report_slow_query(
+    name: str, call: str, seconds: float, what: Any, sort: Any, plan: str
+) -> dict[str, Any]:
+    """Log a slow query on a collection, and return its entry for `slow_queries`."""
     text = repr(what)
     if len(text) > TEXT_MAX:
         text = f"{text[:TEXT_MAX]}…"
     ordered = f" sorted by {sort!r}" if sort else ""
-    logger.warning(
-        "slow query: %s.%s(%s)%s took %.3f seconds, plan: %s",
-        collection.name,
-        call,
-        text,
-        ordered,
-        seconds,
-        plan,
-    )
-    collection._engine.root.slow.appendleft(  # type: ignore[attr-defined]  # of an OpenEngine
-        {
-            "time": datetime.now(timezone.utc),
-            "seconds": seconds,
-            "collection": collection.name,
-            "call": call,
-            "query": text,
-            "sort": sort and repr(sort),
-            "plan": plan,
-        }
-    )
+    message = "slow query: %s.%s(%s)%s took %.3f seconds, plan: %s"
+    logger.warning(message, name, call, text, ordered, seconds, plan)
+    return {
+        "time": datetime.now(timezone.utc),
+        "seconds": seconds,
+        "collection": name,
+        "call": call,
+        "query": text,
+        "sort": sort and repr(sort),
+        "plan": plan,
+    }
 
 
 def _plan(collection: Queries, what: Any, sort: Any) -> str:

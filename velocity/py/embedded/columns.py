@@ -8,8 +8,9 @@ pyarrow and pandas are imported on first use. All functions are thread-safe.
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Set
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
@@ -21,15 +22,34 @@ from velocity.py.runtime.extras import missing_extra
 
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
 WIDTH_MAX = 64  # characters of a fixed-width string, which limits a row to 256 bytes
+COPY_BATCH = 200  # documents that `in_memory` writes at once
 
 
-def in_memory(name: str, documents: Iterable[Document]) -> ColumnsBase:
-    """Copy documents that the core cannot read in place into a temporary engine."""
+def in_memory(
+    name: str, documents: Iterable[Document], names: Set[str] | None = None
+) -> ColumnsBase:
+    """Copy documents that the core cannot read in place into a temporary engine. With `names`, copy
+    only those fields.
+    """
     engine = Engine()
     engine.create_collection(name, 0)
     copy = ColumnsBase(engine, name)
-    copy.put_many((each.id, each.fields) for each in documents)
+    rows = (
+        (each.id, each.fields if names is None else {n: each[n] for n in names if n in each.fields})
+        for each in documents
+    )
+    while batch := list(islice(rows, COPY_BATCH)):
+        copy.put_many(batch)
     return copy
+
+
+def names_needed(fields: Any) -> Set[str] | None:
+    """Return the top-level fields that a list of columns reads, or None if it may read any."""
+    if not isinstance(fields, (list, tuple)):
+        return None
+    if not all(isinstance(path, str) and path.isprintable() and path[:1] != "-" for path in fields):
+        return None
+    return {path.partition(".")[0] for path in fields}
 
 
 def column(path: str, source: ColumnsBase, filter: Mapping[str, Any] | None) -> Any:

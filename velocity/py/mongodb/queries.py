@@ -1,37 +1,238 @@
-"""Queries: MongoDB evaluates what it can, and our engine the rest."""
+"""Queries: MongoDB evaluates what it can, and our engine finishes the rest as a stream."""
 
 from __future__ import annotations
 
+import heapq
 import math
 import time
-from collections.abc import Mapping
-from typing import Any
+from collections import deque
+from collections.abc import Generator, Iterable, Iterator, Mapping, Set
+from contextlib import closing, suppress
+from functools import partial
+from itertools import islice
+from typing import Any, NamedTuple
 
 from velocity._core.filter import Filter
 from velocity.py.backends.storage.primitives import Record
 from velocity.py.backends.storage.stage import check_sort
+from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
-from velocity.py.language.id_field import ID
-from velocity.py.mongodb.filters import translate_filter
-from velocity.py.mongodb.layout import decode_record, unexpired
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.mongodb.cursors import BATCH, results
+from velocity.py.mongodb.errors import AbortedError, RejectedError
+from velocity.py.mongodb.filters import sortable_prefix, translate_filter
+from velocity.py.mongodb.layout import Stored, decode_record, encode_name, has_position, unexpired
+from velocity.py.mongodb.sorts import (
+    is_sorted_alike,
+    sorted_differently,
+    stored_order,
+    with_tie_breakers,
+)
 from velocity.py.mongodb.source import Source
+
+_COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
+_PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
+
+# The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
+# transaction, so a commit that repeats a query must not send such a sort again.
+_rejected_sorts: deque[tuple[int, Sort]] = deque(maxlen=256)
 
 
 def find(
     source: Source, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
 ) -> list[Record]:
     """Return the live records that match a filter."""
-    check_sort(order)
-    matches = Filter(filter).matches
-    query = {**translate_filter(filter).query, **unexpired(time.time_ns())}
-    with source.call(math.inf):
-        records = map(decode_record, source.documents.find(query, session=source.session))
-        found = [each for each in records if matches({**each.fields, ID: each.id})]
-    found.sort(key=lambda each: sort_key({**each.fields, ID: each.id}, order))
-    return found[skip:][:limit]
+    return Query(source, filter, order, skip, limit).find()
 
 
 def count(source: Source, filter: Mapping[str, Any]) -> int:
     """Return the number of live records that match a filter."""
-    return len(find(source, filter, (), 0, None))
+    return Query(source, filter).count()
+
+
+class Request(NamedTuple):
+    """The sort, skip and limit that MongoDB applies to the documents of a query."""
+
+    order: Sort = ()
+    skip: int = 0
+    limit: int | None = None
+
+
+class _MisorderedError(Exception):
+    """MongoDB's order of the documents may differ from ours."""
+
+
+class Query:
+    """One execution of a query. Raises QueryError if the filter or the order is invalid.
+
+    Attributes:
+        translation: The part of the filter that MongoDB evaluates.
+        request: The last request that was sent.
+        received: The number of documents that were read from its cursor.
+        sorts: Whether our engine has sorted the documents.
+    """
+
+    def __init__(
+        self,
+        source: Source,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+    ) -> None:
+        self._compiled = Filter(filter)
+        check_sort(order)
+        self.source, self.filter, self.order = source, filter, order
+        self.skip = min(skip, _COUNT_MAX)
+        self.limit = None if limit is None else min(limit, _COUNT_MAX)
+        self.translation = translate_filter(filter)
+        self.request, self.received, self.sorts = Request(), 0, False
+
+    @property
+    def stored_filter(self) -> Stored:
+        return {**self.translation.query, **unexpired(time.time_ns())}
+
+    def count(self) -> int:
+        """Return the number of matches."""
+        if not self.translation.exact:
+            return sum(1 for _ in self._matches(Request()))
+        source = self.source
+        with source.call(math.inf):
+            return source.documents.count_documents(self.stored_filter, session=source.session)
+
+    def find(self) -> list[Record]:
+        """Return the result. With a limit, at most skip + limit documents are kept in memory."""
+        if self.limit == 0:
+            return []
+        order = self.order
+        if order or self.skip or self.limit is not None:
+            order = with_tie_breakers(order, self.translation.query, self.source.definition)
+        leading = sortable_prefix(self.order)
+        if leading == self.order:
+            with suppress(_MisorderedError):
+                return self._sorted_by_server(order)
+        elif leading and self.limit is not None:
+            with suppress(_MisorderedError):
+                return self._sorted_here(self._head(leading, self.skip + self.limit), order)
+        return self._sorted_here(self._matches(Request()), order)
+
+    def stream(self, names: Set[str] | None = None) -> Generator[Record, None, None]:
+        """Yield the result, in constant memory if it has no limit and MongoDB can sort it.
+
+        With `names`, the records may lack all other fields.
+        """
+        if self.limit is not None or not self._can_stream():
+            yield from self.find()
+            return
+        order = self.order
+        if order or self.skip:
+            order = with_tie_breakers(order, self.translation.query, self.source.definition)
+        skip = self.skip if self.translation.exact else 0
+        with closing(self._matches(Request(order, skip), names)) as records:
+            yield from islice(records, self.skip - skip, None)
+
+    def _can_stream(self) -> bool:
+        """Whether MongoDB sorts all matches as we do. A stream cannot be corrected afterwards."""
+        if not self.order:
+            return True
+        if any(has_position(path) for path, _ in self.order):
+            return False
+        source, query = self.source, {"$and": [self.stored_filter, sorted_differently(self.order)]}
+        with source.call(math.inf):
+            return source.documents.find_one(query, {ID: 1}, session=source.session) is None
+
+    def _sorted_by_server(self, order: Sort) -> list[Record]:
+        if not self.translation.exact:
+            return self._page(Request(order))
+        # A skipped document could be misplaced without a trace, if its key is inside a list.
+        skip = 0 if any("." in path for path, _ in self.order) else self.skip
+        limit = None if self.limit is None else self.skip - skip + self.limit
+        found = self._page(Request(order, skip, limit))
+        if self.received == limit and len(found) != self.limit:  # it had duplicates
+            return self._page(Request(order, skip))
+        return found
+
+    def _page(self, request: Request) -> list[Record]:
+        """A cursor returns a document again if a concurrent write moves it ahead in an index."""
+        found: dict[str, Record] = {}
+        with closing(self._in_order(request, self.order)) as records:
+            for record in islice(records, self.skip - request.skip, None):
+                found.setdefault(record.id, record)
+                if len(found) == self.limit:
+                    break
+        return list(found.values())
+
+    def _head(self, order: Sort, count: int) -> Iterator[Record]:
+        """Yield the first matches in an order, and those that tie with the last of them."""
+        last = None
+        with closing(self._in_order(Request(order), order)) as records:
+            for at, record in enumerate(records):
+                key = _key(record, order)
+                if at >= count and key != last:
+                    return
+                last = key
+                yield record
+
+    def _sorted_here(self, records: Iterable[Record], order: Sort) -> list[Record]:
+        self.sorts = True
+        key = partial(_key, order=order)
+        if self.limit is None:
+            first = sorted(records, key=key)
+        else:
+            first = heapq.nsmallest(self.skip + self.limit, records, key=key)
+        found: dict[str, Record] = {}
+        for record in first[self.skip :]:
+            found.setdefault(record.id, record)
+        return list(found.values())
+
+    def _in_order(self, request: Request, order: Sort) -> Generator[Record, None, None]:
+        """Yield the matches for as long as they are certainly in our order."""
+        sort = self.source.definition.number, request.order
+        if sort in _rejected_sorts:
+            raise _MisorderedError
+        try:
+            with closing(self._matches(request)) as records:
+                for record in records:
+                    if not is_sorted_alike(record, order):
+                        raise _MisorderedError
+                    yield record
+        except RejectedError as error:
+            if _PARALLEL_LISTS not in str(error):
+                raise
+            _rejected_sorts.append(sort)
+            if self.source.session is not None:
+                raise AbortedError(str(error), "not-applied") from error
+            raise _MisorderedError from error
+
+    def _matches(
+        self, request: Request, names: Set[str] | None = None
+    ) -> Generator[Record, None, None]:
+        """Send a request, and yield the documents of its cursor that match the whole filter."""
+        self.request, self.received = request, 0
+        source, exact = self.source, self.translation.exact
+        projection = None
+        if names is not None and exact:
+            projection = dict.fromkeys(["_v", *map(encode_name, names)], True)
+        cursor = results(
+            source,
+            lambda: source.documents.find(
+                self.stored_filter,
+                projection,
+                sort=list(stored_order(request.order)) or None,
+                skip=request.skip,
+                limit=request.limit or 0,
+                batch_size=BATCH,
+                session=source.session,
+            ),
+        )
+        matches, with_id = self._compiled.matches, not exact and names_id(self.filter)
+        with closing(cursor):
+            for record in map(decode_record, cursor):
+                self.received += 1
+                if exact or matches({**record.fields, ID: record.id} if with_id else record.fields):
+                    yield record
+
+
+def _key(record: Record, order: Sort) -> bytes:
+    return sort_key({**record.fields, ID: record.id}, order)

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence, Set
+from contextlib import closing
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.backends.storage.primitives import Record
+from velocity.py.embedded.group_pushdown import CoreGroup
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb import queries
+from velocity.py.mongodb import groups, slow_queries
+from velocity.py.mongodb.explain import explain
 from velocity.py.mongodb.layout import id_range
+from velocity.py.mongodb.queries import Query
 from velocity.py.mongodb.searches import Count, Find, Searches
 from velocity.py.mongodb.source import Source
 from velocity.py.values.equality import copied
@@ -21,20 +26,24 @@ from velocity.py.values.equality import copied
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
+_ENCODED_AT_ONCE = 20  # documents of a stream, which then share their field names
+
 
 class QueryingCollection(StorageCollection):
     """The reading half of `MongoCollection`."""
 
     _backend: MongoBackend
     _searches: Searches | None = None  # on a transaction's handle, its searches so far
+    _join_batch = 500
 
     @property
     def _source(self) -> Source:
         return self._backend.source(self._number)
 
     def _count(self, filter: Mapping[str, Any]) -> int:
-        began = time.monotonic()
-        total = queries.count(self._source, filter)
+        began, query = time.monotonic(), Query(self._source, filter)
+        with slow_queries.logging(query, "count"):
+            total = query.count()
         if self._searches is not None:
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
         return total
@@ -42,12 +51,46 @@ class QueryingCollection(StorageCollection):
     def _matching(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> list[Document]:
-        began = time.monotonic()
-        records = queries.find(self._source, filter, order, skip, limit)
+        began, query = time.monotonic(), Query(self._source, filter, order, skip, limit)
+        with slow_queries.logging(query, "find"):
+            records = query.find()
         if self._searches is not None:
             seconds = time.monotonic() - began
             self._searches.append(Find(filter, order, skip, limit, records, seconds))
         return make_documents(records)
+
+    def _stream(
+        self,
+        call: str,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+        names: Set[str] | None = None,
+    ) -> Generator[Document, None, None]:
+        query = Query(self._source, filter, order, skip, limit)
+        with slow_queries.logging(query, call), closing(query.stream(names)) as records:
+            while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
+                yield from documents
+
+    def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
+        return True  # MongoDB chooses between a scan and an index
+
+    def _group(
+        self,
+        filter: Mapping[str, Any] | None,
+        key: str | dict[str, str] | None,
+        paths: list[str],
+        fields: list[tuple[str, str, int, Any]],
+    ) -> list[dict[str, Any]] | None:
+        return groups.group(Query(self._source, filter or {}), CoreGroup(key, paths, fields))
+
+    def _explain(
+        self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
+    ) -> dict[str, Any]:
+        source = self._source
+        current = source._replace(definition=source.catalog.current(self._number))
+        return explain(Query(current, filter, order, skip, limit))
 
     def _scanned(
         self, low: bytes, high: bytes | None, reverse: bool, page: Sequence[Record]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from math import inf
 from typing import Any
 
 from velocity.py.language.aggregate.registry import Database
@@ -10,12 +12,18 @@ from velocity.py.language.operators.paths import list_position
 from velocity.py.values.ordering import order_key
 
 INDEX_LOOKUP_COST = 20  # one index lookup costs as much as scanning this many documents
+BATCH_BYTES = 1 << 20  # of the join values at which a batch ends
+
+Joined = Iterator[tuple[Fields, Iterable[Fields]]]  # each local document with its matches
+_Row = tuple[Fields, dict[bytes, Any]]  # a local document with its join values
 
 
 class EqualityJoin:
-    """Finds the foreign documents that match a local one.
+    """Finds the foreign documents that match local ones.
 
-    Uses index lookups until they have cost as much as a full scan, then builds a hash table.
+    Uses index lookups until they have cost as much as a full scan, then builds a hash table. If the
+    database has a `join_batch`, its collections may not fit in memory, and each lookup costs a
+    round trip. Then one lookup serves many documents, and the index is used throughout.
     """
 
     def __init__(self, database: Database, name: str, local: list[str], foreign: list[str]) -> None:
@@ -23,28 +31,62 @@ class EqualityJoin:
         self._name = name
         self._local = local
         self._foreign = foreign
-        self._lookups_left = database.indexed(name, ".".join(foreign)) // INDEX_LOOKUP_COST
-        self._found: list[Fields] | None = None
+        self._lookups_left: float = 0
+        if database.is_indexed(name, ".".join(foreign)):
+            is_batched = database.join_batch > 1
+            self._lookups_left = inf if is_batched else database.size(name) // INDEX_LOOKUP_COST
+        self._all: _HashTable | None = None
+
+    def joined(self, documents: Iterable[Fields]) -> Joined:
+        for rows in self._batches(documents):
+            table = self._all
+            if table is None:
+                values = {key: value for _, by_key in rows for key, value in by_key.items()}
+                found = self._looked_up(list(values.values()))
+                if found is None:
+                    found = self._database.documents(self._name, [])
+                    table = self._all = _HashTable(found, self._foreign)
+                elif len(rows) > 1:
+                    table = _HashTable(found, self._foreign)
+                else:
+                    yield rows[0][0], list(found)
+                    continue
+            for document, by_key in rows:
+                yield document, table.matches(by_key)
+
+    def _batches(self, documents: Iterable[Fields]) -> Iterator[list[_Row]]:
+        rows: list[_Row] = []
+        size, rows_max = 0, self._database.join_batch
+        for document in documents:
+            by_key = _local_values(document, self._local)
+            rows.append((document, by_key))
+            if len(rows) == rows_max or (size := size + sum(map(len, by_key))) > BATCH_BYTES:
+                yield rows
+                rows, size = [], 0
+        if rows:
+            yield rows
+
+    def _looked_up(self, values: list[Any]) -> Iterable[Fields] | None:
+        """Return the documents with any of the values, or None if the index should not be used."""
+        if self._lookups_left <= 0 or any(isinstance(value, dict) for value in values):
+            return None  # $in could take an object for operators
+        self._lookups_left -= 1
+        return self._database.matching(self._name, {".".join(self._foreign): {"$in": values}})
+
+
+class _HashTable:
+    """Documents by the values at a path."""
+
+    def __init__(self, documents: Iterable[Fields], parts: list[str]) -> None:
+        self._documents = list(documents)
         self._positions: dict[bytes, list[int]] = {}
-
-    def matches(self, document: Fields) -> list[Fields]:
-        by_key = _local_values(document, self._local)
-        plain = not any(isinstance(value, dict) for value in by_key.values())  # not operators
-        if self._found is None and self._lookups_left > 0 and plain:
-            self._lookups_left -= 1
-            filter = {".".join(self._foreign): {"$in": list(by_key.values())}}
-            return list(self._database.matching(self._name, filter))
-        if self._found is None:
-            self._found = self._read()
-        positions = sorted({at for key in by_key for at in self._positions.get(key, ())})
-        return [self._found[at] for at in positions]
-
-    def _read(self) -> list[Fields]:
-        found = list(self._database.documents(self._name, []))
-        for at, document in enumerate(found):
-            for key in foreign_keys(document, self._foreign):
+        for at, document in enumerate(self._documents):
+            for key in foreign_keys(document, parts):
                 self._positions.setdefault(key, []).append(at)
-        return found
+
+    def matches(self, keys: Iterable[bytes]) -> list[Fields]:
+        positions = sorted({at for key in keys for at in self._positions.get(key, ())})
+        return [self._documents[at] for at in positions]
 
 
 def _local_values(document: Fields, parts: list[str]) -> dict[bytes, Any]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, repeat
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.language.aggregate.equality_join import EqualityJoin, foreign_keys
+from velocity.py.language.aggregate.equality_join import EqualityJoin, Joined, foreign_keys
 from velocity.py.language.aggregate.registry import (
     Context,
     Stage,
@@ -120,33 +121,29 @@ class Lookup:
         return {inner.variable(name): inner.expression(value) for name, value in names.items()}
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
-        read: Callable[[Fields], Iterable[Fields]] | None = None
-        for document in documents:
-            if read is None:  # set up once, on the first input document
-                read = self._source()
-            yield with_value(document, self._as, list(read(document)))
+        rest = iter(documents)
+        first = next(rest, None)
+        if first is not None:  # without input, the other collection is not read
+            for document, matches in self._joined(chain([first], rest)):
+                yield with_value(document, self._as, list(matches))
 
-    def _source(self) -> Callable[[Fields], Iterable[Fields]]:
-        """Return a function from an input document to its joined documents."""
+    def _joined(self, documents: Iterable[Fields]) -> Joined:
         if not self._let and self._paths is None:
             self._scope.update(self._outer)
-            same = list(self._database.documents(self._name, self._stages))
-            return lambda _document: same
+            return zip(documents, repeat(list(self._database.documents(self._name, self._stages))))
+        joined: Joined
         if self._paths is None:
-            found = list(self._database.documents(self._name, []))
-            matches: Callable[[Fields], Iterable[Fields]] = lambda _document: found  # noqa: E731
+            joined = zip(documents, repeat(list(self._database.documents(self._name, []))))
         else:
-            matches = EqualityJoin(self._database, self._name, *self._paths).matches
-        if not self._stages:
-            return matches
+            joined = EqualityJoin(self._database, self._name, *self._paths).joined(documents)
+        return self._through_pipeline(joined) if self._stages else joined
 
-        def read(document: Fields) -> Iterable[Fields]:
+    def _through_pipeline(self, joined: Joined) -> Joined:
+        for document, matches in joined:
             self._scope.update(self._outer)
             for name, value in self._let.items():
                 self._scope[name] = value(document, self._outer)
-            return run_stages(self._stages, matches(document))
-
-        return read
+            yield document, run_stages(self._stages, matches)
 
 
 @stage(

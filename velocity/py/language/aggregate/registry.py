@@ -44,8 +44,15 @@ class Database(Protocol):
     def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
         """Run stages on a collection. A collection that does not exist is empty."""
 
-    def indexed(self, name: str, path: str) -> int:
-        """Return the collection's size if an index supports lookups by this path, otherwise 0."""
+    def is_indexed(self, name: str, path: str) -> bool:
+        """Return whether an index of a collection supports lookups by this path."""
+
+    def size(self, name: str) -> int:
+        """Return the number of documents in a collection."""
+
+    @property
+    def join_batch(self) -> int:
+        """The number of documents for which a join fetches the matches at once."""
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         """Return the documents of a collection that match a filter."""

@@ -1,0 +1,131 @@
+"""Random filters, sorts, groups and distinct values, with the embedded engine as the oracle."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from contextlib import suppress
+
+import pytest
+
+import velocity
+from support.random_queries import RandomQueries
+from velocity import QueryError, SchemaError
+from velocity.py.language.expressions.sort import sort_key
+from velocity.py.mongodb import groups
+from velocity.py.mongodb.filters import translate_filter
+from velocity.py.values.ordering import order_key
+
+SEED = int(os.environ.get("VELOCITY_TEST_SEED", "1"))
+CASES = int(os.environ.get("VELOCITY_TEST_CASES", "200"))
+INDEXES = ["a", "b", "a.b", "a.a", "_v", "~", "tags", "text", ["number", "-time"]]
+
+
+def outcome(call):
+    try:
+        return call()
+    except QueryError as error:
+        return str(error)
+
+
+def check_filter(ours, theirs, make, tally) -> None:
+    filter = make.filter()
+    expected = outcome(lambda: sorted(each.id for each in ours.find(filter)))
+    assert outcome(lambda: sorted(each.id for each in theirs.find(filter))) == expected, filter
+    if not isinstance(expected, str):
+        assert theirs.count(filter) == len(expected), filter
+        tally["filters"] += 1
+        tally["exact"] += translate_filter(filter).exact
+        tally["selective"] += 0 < len(expected) < len(ours)
+
+
+def check_sort(ours, theirs, make, tally) -> None:
+    filter, sort = make.choice([{}, make.filter()]), make.sort()
+    limit, offset = make.choice([None, 1, 3, 10]), make.choice([0, 0, 2, 30])
+
+    def found(collection):
+        documents = collection.find(filter, sort, limit, offset)
+        return [sort_key({**each.fields, "_id": each.id}, sort) for each in documents]
+
+    def aggregated(collection):
+        pipeline = [{"$match": filter}, {"$sort": dict(sort)}, {"$skip": offset}]
+        return [sort_key(each, sort) for each in collection.aggregate(pipeline)]
+
+    keys = make.choice([found, found, found, aggregated])
+    case = keys.__name__, filter, sort, limit, offset
+    assert outcome(lambda: keys(theirs)) == outcome(lambda: keys(ours)), case
+
+
+def check_group(ours, theirs, make, tally) -> None:
+    pipeline = [{"$match": make.choice([{}, make.filter()])}, {"$group": make.group()}]
+
+    def described(collection):
+        """Of equal keys and extremes, such as 1 and 1.0, any may be returned. Sums have a type."""
+        sums = [name for name in ("first", "_v") if "$sum" in pipeline[1]["$group"][name]]
+        return sorted(
+            (order_key(each), [type(each[name]).__name__ for name in sums], offsets(each))
+            for each in collection.aggregate(pipeline)
+        )
+
+    assert outcome(lambda: described(theirs)) == outcome(lambda: described(ours)), pipeline
+
+
+def check_distinct(ours, theirs, make, tally) -> None:
+    path, filter = make.sort()[0][0], make.choice([{}, make.filter()])
+
+    def described(collection):
+        values = collection.distinct(path, filter)
+        return order_key(values), offsets(values)
+
+    assert outcome(lambda: described(theirs)) == outcome(lambda: described(ours)), (path, filter)
+
+
+def offsets(value) -> list:
+    if isinstance(value, dict):
+        return offsets([value[name] for name in sorted(value)])
+    if isinstance(value, list):
+        return [offset for each in value for offset in offsets(each)]
+    return [value.utcoffset()] if hasattr(value, "utcoffset") else []
+
+
+@pytest.fixture
+def tally(monkeypatch):
+    """Counts cases. It also observes how many groups MongoDB computes."""
+    tally, group = Counter(), groups.group
+
+    def counted(*arguments):
+        result = group(*arguments)
+        tally["groups"] += 1
+        tally["grouped by MongoDB"] += result is not None
+        return result
+
+    monkeypatch.setattr(groups, "group", counted)
+    return tally
+
+
+@pytest.mark.parametrize("indexes", [[], INDEXES], ids=["unindexed", "indexed"])
+def test_results_equal_those_of_the_embedded_engine(db, indexes, tally):
+    make = RandomQueries(SEED + len(indexes))
+    with velocity.open() as embedded:
+        ours, theirs = embedded.create_collection("things"), db.create_collection("things")
+        for fields in indexes:
+            ours.create_index(fields)
+        for number in range(120):
+            with suppress(SchemaError):  # it cannot be indexed
+                ours.put(make.choice(["a", "é", "ab"]) + str(number), make.document())
+        theirs.put_many((each.id, each.to_dict()) for each in ours.values())
+        for fields in indexes:
+            theirs.create_index(fields)
+        differences = []
+        for _ in range(CASES):
+            others = make.choice([check_sort, check_sort, check_group, check_distinct])
+            for check in (check_filter, others):
+                try:
+                    check(ours, theirs, make, tally)
+                except (AssertionError, velocity.StorageError) as error:
+                    differences.append(str(error)[:400])
+    assert not differences, "\n".join([*differences[:20], f"{len(differences)} in all"])
+    assert tally["filters"] > 0.8 * CASES, tally
+    assert tally["selective"] > 0.2 * tally["filters"], tally
+    assert tally["exact"] > 0.55 * tally["filters"], tally
+    assert tally["grouped by MongoDB"] > 0.4 * tally["groups"] > 0, tally
