@@ -57,6 +57,15 @@ def test_expired_documents_are_not_counted(db, count, estimated):
     assert (stats.documents, stats.extra["estimated_collections"]) == (count + 1, estimated)
 
 
+def test_the_sequence_number_starts_a_change_stream(db):
+    users = db.create_collection("users", shard=False)
+    users.put("before", {})
+    sequence = db.stats().sequence
+    users.put("after", {})
+    with users.watch(since=sequence) as watch:
+        assert watch.next(TIMEOUT).id == "after"
+
+
 def test_calls_are_counted_once_by_kind(db):
     users = db.create_collection("users")
     users.put("before", {})
@@ -154,6 +163,6 @@ def test_a_replica_set_with_restricted_users(tmp_path):
         with connect("finder") as db:
             stats, health = db.stats(), db.health()
             assert stats.documents == 1 and "disk_usage" in stats.extra["unmeasured"]
-            assert stats.extra["missing_privileges"] == ["dbStats", "collStats"]
+            assert stats.extra["missing_privileges"] == ["dbStats", "changeStream", "collStats"]
             assert ("velocity_disk_bytes",) not in scraped(db)
             assert health.ok and "dbStats" in health.checks["shards"]

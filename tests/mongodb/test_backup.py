@@ -16,7 +16,7 @@ from pymongo.errors import OperationFailure
 import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import DEADLINE, eventually
-from velocity.py.mongodb import backup
+from velocity.py.mongodb import backup, replay
 
 ACCOUNTS = 20
 
@@ -196,3 +196,34 @@ def test_a_backup_outlasts_the_snapshot_window(is_sharded, tmp_path, monkeypatch
     with restored(tmp_path / "full.vdb") as copy:
         assert_balanced(copy)
         assert "late" in copy["marks"]
+
+
+@pytest.mark.slow
+def test_a_replay_completes_a_transaction_that_one_shard_logs_late():
+    with new_servers("enableTestCommands=1") as servers, ThreadPoolExecutor() as pool:
+        url = f"mongodb://{servers.sharded_cluster()}/shop"
+        config, shard, _ = servers.processes
+        with (
+            velocity.connect(url, timeout=TIMEOUT) as db,
+            servers.client(config) as early,
+            servers.client(shard) as late,
+        ):
+            users = db.create_collection("users")
+            connection, name = db._backend.connection, users._source.definition.stored_name
+            start = connection.database.command("dbStats")["operationTime"]
+            late.admin.command("configureFailPoint", "hangBeforeCommitingTxn", mode="alwaysOn")
+            try:
+                batch = pool.submit(users.put_many, [(f"u{n}", {}) for n in range(50)])
+                eventually(
+                    lambda: early.local.oplog.rs.find_one(
+                        {"o.commitTransaction": 1, "ts": {"$gt": start}}
+                    )
+                )
+                end = connection.database.command("dbStats")["operationTime"]
+                changes = pool.submit(list, replay.changes(connection, [name], start, end))
+                blocked = {"prepareReadConflicts": {"$gt": 0}}
+                eventually(lambda: late.admin.command({"currentOp": 1, **blocked})["inprog"])
+            finally:
+                late.admin.command("configureFailPoint", "hangBeforeCommitingTxn", mode="off")
+            batch.result(DEADLINE)
+            assert {change.id for change in changes.result(DEADLINE)} == set(users)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity.py.backends.storage.backend import StorageAdmin
 from velocity.py.backup.create import BackupReport, Progress
-from velocity.py.mongodb import backup, health, statistics
+from velocity.py.mongodb import backup, health, slow_queries, statistics
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
 from velocity.py.records.results import Health, Level, Stats
@@ -39,6 +39,10 @@ class MongoAdmin(StorageAdmin):
     def calls(self) -> dict[str, dict[str, Any]]:
         self._backend.check_open()
         return self.log.calls()
+
+    def slow_queries(self) -> list[dict[str, Any]]:
+        self._backend.check_open()
+        return slow_queries.recent(self._backend.connection)
 
     def compact(self) -> int:
         """Remove the remains of dropped collections. Return 0: MongoDB manages its own files."""

@@ -16,7 +16,7 @@ from bson import Timestamp
 from pymongo.errors import OperationFailure
 
 from velocity._core.engine import make_documents
-from velocity._core.errors import NotFoundError, UnavailableError
+from velocity._core.errors import BackupError, NotFoundError, UnavailableError
 from velocity.py.backends.storage.pending import FILLING, packed_definition
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
@@ -152,6 +152,17 @@ class _Backup:
         for name, definition in end.definitions.items():
             if name not in start.definitions:
                 self._stage.add(definition.number, definition.name, definition.level)
+        try:
+            self._replay(start, end)
+        except RejectedError:
+            if dropped := end.definitions.keys() - self._definitions().keys():
+                name = end.definitions[min(dropped)].name
+                raise BackupError(
+                    f"collection {name!r} was dropped at the end of the backup. Retry"
+                ) from None
+            raise
+
+    def _replay(self, start: _Checkpoint, end: _Checkpoint) -> None:
         names = list(end.definitions)
         for name, id, record in replay.changes(self._connection, names, start.time, end.time):
             if record is None:

@@ -16,6 +16,8 @@ from pymongo.errors import OperationFailure
 
 from velocity._core.errors import BackupError
 from velocity.py.backends.storage.primitives import Record
+from velocity.py.mongodb.changes import _time_of_token
+from velocity.py.mongodb.clock import nudge
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.layout import Stored, decode_record
 
@@ -68,6 +70,7 @@ def _events(
 ) -> Iterator[Stored]:
     """Yield the writes from `start` until every transaction that committed by `end` is logged."""
     stop = _after_commits(connection, stored_names, end) if connection.is_sharded else end
+    nudge(connection)
     pipeline: list[Stored] = [
         {"$match": {"ns.coll": {"$in": stored_names}, "operationType": {"$in": _WRITES}}},
         {"$project": dict.fromkeys(_KEPT, 1)},
@@ -79,7 +82,7 @@ def _events(
         max_await_time_ms=POLL_MS,
         batch_size=BATCH,
     ) as stream:
-        while stream.resume_token is None or _time_of(stream.resume_token) <= stop:
+        while stream.resume_token is None or _time_of_token(stream.resume_token) <= stop:
             if not stream.alive:
                 raise BackupError("the database was dropped during the backup")
             if (event := stream.try_next()) is not None:
@@ -97,18 +100,16 @@ def _after_commits(
     everything = {"filter": {"_v.none": {"$exists": True}}, "readConcern": not_before(time)}
     for name in stored_names:
         reply = connection.database.command({"find": name, "singleBatch": True, **everything})
-        time = max(time, reply["operationTime"])
+        time = max(time, reply["$clusterTime"]["clusterTime"])  # operationTime precedes the wait
     return time
 
 
-def _time_of(resume_token: Stored) -> Timestamp:
-    digits = resume_token["_data"]
-    return Timestamp(int(digits[2:10], 16), int(digits[10:18], 16))
-
-
 def _change(event: Stored) -> Change:
-    """A document without a version is a transaction's lock on an absent id."""
     stored = event.get("fullDocument")
-    is_absent = stored is None or stored.get("_v", {}).keys() == {"g"}
-    record = None if stored is None or is_absent else decode_record(stored)
+    record = None if stored is None or _is_lock(stored) else decode_record(stored)
     return Change(event["ns"]["coll"], event["documentKey"]["_id"], record)
+
+
+def _is_lock(stored: Stored) -> bool:
+    """Whether a document is a transaction's lock on an absent id."""
+    return "_v" in stored and "v" not in stored["_v"]

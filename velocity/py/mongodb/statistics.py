@@ -14,6 +14,7 @@ from pymongo.read_concern import ReadConcern
 
 from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.clock import current_sequence
 from velocity.py.mongodb.connection import Connection, StoredCollection
 from velocity.py.mongodb.errors import UNAUTHORIZED
 from velocity.py.mongodb.layout import Stored, unexpired
@@ -50,6 +51,10 @@ def counters(connection: Connection, catalog: Catalog) -> dict[str, Any]:
         found |= _storage(connection)
     except PermissionDeniedError:
         missing.append("dbStats")
+    try:
+        found["sequence"] = found["durable_sequence"] = current_sequence(connection)
+    except PermissionDeniedError:
+        missing.append("changeStream")
     if any(size.by_shard is None for size in sizes):
         missing.append("collStats")
     elif connection.is_sharded:
