@@ -23,7 +23,7 @@ from velocity.py.records.results import Stats
 
 COUNTED_MAX = 1000  # documents; the size of a larger collection is estimated
 EXPIRED_MAX = 100_000  # documents that an estimate subtracts
-_SHARD_SIZES = [
+_SHARD_SIZES: list[Stored] = [
     {"$collStats": {"storageStats": {}}},
     {"$project": {"shard": 1, "storageStats.count": 1, "storageStats.numOrphanDocs": 1}},
 ]
