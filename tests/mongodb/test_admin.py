@@ -76,8 +76,7 @@ def test_calls_are_counted_once_by_kind(db):
     users.update("a", {"$max": {"n": 5}})
     users.put_many([("c", {}), ("d", {})])
     users.find_one(filter={"n": 2})
-    with db.transaction() as transaction:
-        transaction.put("users", "e", {})
+    db.batch([velocity.BatchOperation("put", "users", "e", {})])
     calls = db.calls()
     counts = {name: call["count"] for name, call in calls.items() if call["count"]}
     assert counts == {"put": 2, "get": 1, "update": 1, "batch": 2, "find": 1}
