@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.mongodb import TIMEOUT, new_database
+from support.mongodb import TIMEOUT, new_database, new_servers
 
 
 @pytest.fixture
@@ -26,3 +26,11 @@ def other(url):
     """A second client of `db`."""
     with velocity.connect(url, timeout=TIMEOUT) as db:
         yield db
+
+
+@pytest.fixture(scope="session")
+def replica_set():
+    """The address of a replica set of one member. Tests share it, and leave its settings alone."""
+    with new_servers() as servers:
+        [port] = servers.replica_set("rs")
+        yield f"127.0.0.1:{port}"

@@ -1,6 +1,7 @@
 """The sharded MongoDB cluster that tests share.
 
-`python -m support.mongodb COMMAND...` runs a command with the address of a new one in ADDRESS_VARIABLE.
+`python -m support.mongodb COMMAND...` starts one, and runs a command with its address in
+ADDRESS_VARIABLE.
 """
 
 from __future__ import annotations
@@ -47,9 +48,8 @@ def drop_database(url) -> None:
 def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with new_servers() as servers:
-        return subprocess.call(
-            sys.argv[1:], env=os.environ | {ADDRESS_VARIABLE: servers.sharded_cluster()}
-        )
+        env = os.environ | {ADDRESS_VARIABLE: servers.sharded_cluster()}
+        return subprocess.call(sys.argv[1:], env=env)  # no deadline: each test has its own
 
 
 if __name__ == "__main__":

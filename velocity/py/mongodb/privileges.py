@@ -54,7 +54,7 @@ def missing(actions: Iterable[str], status: Mapping[str, Any], database: str) ->
     granted: set[str] = set()
     for privilege in status["authInfo"]["authenticatedUserPrivileges"]:
         resource = privilege["resource"]
-        if "db" not in resource or (resource["db"] in ("", database) and not resource["collection"]):
+        if resource.get("db", "") in ("", database) and not resource.get("collection"):
             granted.update(privilege["actions"])
     return [] if "anyAction" in granted else [each for each in actions if each not in granted]
 

@@ -98,7 +98,8 @@ def _credentials(text: str) -> dict[str, str]:
     user, colon, password = text.partition(":")
     if not user or ":" in password or re.search("@|%(?![0-9A-Fa-f]{2})", text):
         raise _invalid(f"the credentials must be USER:PASSWORD. {_ESCAPE}")
-    return {"username": unquote_plus(user)} | ({"password": unquote_plus(password)} if colon else {})
+    given = {"username": user, "password": password} if colon else {"username": user}
+    return {name: unquote_plus(value) for name, value in given.items()}
 
 
 def _options(query: str) -> dict[str, str]:
