@@ -61,6 +61,8 @@ class Capabilities:
         search: `Collection.search` is supported.
         backup: `VelocityDB.backup` is supported.
         change_count: `Collection.change_count` is supported.
+        long_batches: A batch has no time limit. Otherwise a large one can fail, especially if
+            other clients keep writing its documents.
         reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
         writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.
     """
@@ -76,6 +78,7 @@ class Capabilities:
     reads_may_wait: bool = True
     writes_may_wait: bool = True
     change_count: bool = True
+    long_batches: bool = True
 
 
 def unsupported(feature: str) -> ConfigError:
