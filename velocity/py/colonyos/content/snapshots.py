@@ -26,6 +26,7 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.content import Snapshot
 
+_BY_REVISION = ["label", "name", "sequencenr"]
 _STORED = ("colonyname", "label", "name", "fileids", "added")
 
 
@@ -172,7 +173,22 @@ class Snapshots(Store):
 
 
 def _newest_files(data: Data, step: Step, colony_name: str, label: str) -> list[str]:
-    """Return a snapshot's file ids as of the moment when the file counter is read.
+    """Return the ids of the newest revisions at or below a label, as of one moment."""
+    wanted = {"colonyname": colony_name, "label": at_or_below(label)}
+    if data.db.capabilities.change_count:
+        found = _revisions_so_far(data, step, wanted)
+    else:  # the commit validates the query
+        found = step.find("files", wanted, _BY_REVISION).documents
+    newest = {
+        (each["label"], each["name"]): each.id
+        for each in found
+        if is_at_or_below(each["label"], label)
+    }
+    return list(newest.values()) if found and found[0]["label"] == label else []
+
+
+def _revisions_so_far(data: Data, step: Step, wanted: dict[str, Any]) -> list[Document]:
+    """Return the matching files as of the moment when the file counter is read.
 
     Files added later have higher numbers and are excluded. The transaction detects the later
     removal of files that the query found. But the query may miss a removed file whose replacement
@@ -182,17 +198,11 @@ def _newest_files(data: Data, step: Step, colony_name: str, label: str) -> list[
     files = data.files
     changes, size = files.change_count, len(files)
     last = counter(data.security, FILES)
-    wanted = {"colonyname": colony_name, "label": at_or_below(label), "sequencenr": {"$lte": last}}
-    found = step.find_committed("files", wanted, sort=["label", "name", "sequencenr"])
+    found = step.find_committed("files", {**wanted, "sequencenr": {"$lte": last}}, _BY_REVISION)
     grown = len(files) - size  # sizes are read between the two reads of change_count
     if files.change_count - changes > grown:
         raise ConflictError("files were removed while the snapshot was being created")
-    newest = {
-        (each["label"], each["name"]): each.id
-        for each in found
-        if is_at_or_below(each["label"], label)
-    }
-    return list(newest.values()) if found and found[0]["label"] == label else []
+    return found
 
 
 def _snapshots(data: Data, order: list[str], colony_name: str) -> list[Snapshot]:

@@ -7,9 +7,12 @@ from __future__ import annotations
 
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.automation.generators import remove_generators_of
 from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.scheduling.pauses import set_paused
+from velocity.py.colonyos.storage.pieces import remove_in_pieces
 from velocity.py.colonyos.storage.store import (
     Step,
     Store,
@@ -24,9 +27,9 @@ from velocity.py.values.ids import new_id
 
 # The collections that are removed by colony name. Generators, processes and attributes are handled
 # separately, and blueprints belong to a namespace.
-_BELONGINGS = (
-    "users", "executors", "functions", "locations", "processgraphs", "generatorargs", "crons",
-    "logs", "files", "snapshots",
+_ACTORS = ("crons", "executors", "users")
+_RECORDS = (
+    "processgraphs", "generatorargs", "functions", "locations", "snapshots", "files", "logs",
 )  # fmt: skip
 
 
@@ -120,28 +123,72 @@ class Colonies(Store):
         definitions and their history remain. Data that is added concurrently may remain, as if it
         had been added afterwards.
 
+        On a database without the capability `long_batches`, such as MongoDB, the removal is not
+        atomic. The colony's own record is removed last, so repeat the call after an error or a
+        crash.
+
         Args:
             colony_name: The colony's name.
 
         Raises:
             NotFoundError: If the colony does not exist.
+            ConflictError: If the removal is not atomic, and other clients keep adding data faster
+                than it is removed.
         """
-        _ = self._data
+        data = self._data
         check_text(colony_name, "colony_name")
+        if data.db.capabilities.long_batches:
+            self._atomically(lambda step: _remove_all(step, colony_name))
+            return
+        if data.colonies.find_one({"name": colony_name}) is None:
+            raise _missing(colony_name)
+        with finishing(f"Colony {colony_name!r} may be partly removed. Repeat the call"):
+            _remove_data_in_pieces(data.db, colony_name)
+            self._atomically(lambda step: _remove_record(step, colony_name))
 
-        def step(run: Step) -> None:
-            found = run.find_committed("colonies", {"name": colony_name})
-            if not found:
-                raise NotFoundError(f"colony {colony_name!r} does not exist")
-            run.delete("colonies", found[0].id)
-            for name in _BELONGINGS:
-                run.remove(name, {"colonyname": colony_name})
-            remove_generators_of(run, colony_name)
-            remove_processes(run, {"colonyname": colony_name})
-            run.remove("attributes", {"targetcolonyname": colony_name})
-            set_paused(run, colony_name, False)
 
-        self._atomically(step)
+def _remove_all(step: Step, colony_name: str) -> None:
+    _remove_record(step, colony_name)
+    for name in _ACTORS + _RECORDS:
+        step.remove(name, {"colonyname": colony_name})
+    remove_generators_of(step, colony_name)
+    remove_processes(step, {"colonyname": colony_name})
+    step.remove("attributes", {"targetcolonyname": colony_name})
+
+
+def _remove_record(step: Step, colony_name: str) -> None:
+    found = step.find_committed("colonies", {"name": colony_name})
+    if not found:
+        raise _missing(colony_name)
+    step.delete("colonies", found[0].id)
+    set_paused(step, colony_name, False)
+
+
+def _remove_data_in_pieces(db: VelocityDB, colony_name: str) -> None:
+    """Remove what creates and claims processes first, so that the colony's activity ends.
+
+    An argument or attribute with another colony's name can be found only through its owner, so it
+    is removed first. The others outlive their owner, so no process runs without its environment.
+    """
+    own, foreign = {"colonyname": colony_name}, {"$ne": colony_name}
+
+    def foreign_args(ids: list[str]) -> None:
+        remove_in_pieces(db, "generatorargs", {"generatorid": {"$in": ids}, "colonyname": foreign})
+
+    def foreign_attributes(ids: list[str]) -> None:
+        remove_in_pieces(db, "attributes", {"targetid": {"$in": ids}, "targetcolonyname": foreign})
+
+    remove_in_pieces(db, "generators", own, before=foreign_args)
+    for name in _ACTORS:
+        remove_in_pieces(db, name, own)
+    remove_in_pieces(db, "processes", own, before=foreign_attributes)
+    remove_in_pieces(db, "attributes", {"targetcolonyname": colony_name})
+    for name in _RECORDS:
+        remove_in_pieces(db, name, own)
+
+
+def _missing(colony_name: str) -> NotFoundError:
+    return NotFoundError(f"colony {colony_name!r} does not exist")
 
 
 def _colony(document: Document) -> Colony:

@@ -308,7 +308,7 @@ def effective_state(attribute: Document, process: Document | None) -> int:
 
 def attributes_of(data: Data, target_id: str, process: Document | None) -> list[Attribute]:
     """Return a target's attributes in insertion order. `process` is its document, if any."""
-    if not len(data.attributes):
+    if not len(data.possible_attributes):
         return []
     wanted = {"targetid": target_id}
     found = data.attributes.find(wanted, "sequence", _FEW)

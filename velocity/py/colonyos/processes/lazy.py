@@ -23,7 +23,7 @@ from velocity.py.colonyos.types.spec import Conditions, Filesystem, FunctionSpec
 
 def process_of(data: Data, document: Document) -> Process:
     """Return the process in a document, with its attributes."""
-    if not len(data.attributes):
+    if not len(data.possible_attributes):
         return object_of(Process, document)
     return stored_process(document, attributes_of(data, document.id, document))
 

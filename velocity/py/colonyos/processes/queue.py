@@ -224,7 +224,9 @@ class ProcessQueue(Store):
         document = claim.take((number,))
         if document is None:
             return None
-        return process_of(data, document) if len(data.attributes) else object_of(Process, document)
+        if len(data.possible_attributes):
+            return process_of(data, document)
+        return object_of(Process, document)
 
     def _claim_for(
         self,

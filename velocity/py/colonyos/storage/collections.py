@@ -6,6 +6,9 @@ input, a blueprint) are JSON strings, which preserves arbitrary keys and integer
 
 Each collection has the weakest level that its purpose allows. Data that decides who runs what is
 strong, so that all nodes of a cluster decide alike. Data that is only read later may lag.
+
+On a sharded database, only the collections that grow with the work's output are spread. Claims and
+unique names cost much less on one shard.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ class Layout:
     fields: dict[str, FieldType]  # all of them are required
     indexes: tuple[Index, ...] = ()
     optional: tuple[str, ...] = ()  # of the fields, those that may be None or missing
+    shard: bool = False
 
     def schema(self, name: str) -> Schema:
         """The schema, which every write is checked against."""
@@ -280,6 +284,7 @@ LAYOUTS: dict[str, Layout] = {
                 where={"targetprocessgraphid": {"$gt": ""}},
             ),
         ),
+        shard=True,
     ),
     "generators": Layout(
         "Generators",
@@ -352,6 +357,7 @@ LAYOUTS: dict[str, Layout] = {
             Index("executor", ("executorname", "timestamp", "sequence")),
             Index("colony", ("colonyname", "added", "sequence")),
         ),
+        shard=True,
     ),
     "files": Layout(
         "File metadata",
@@ -372,6 +378,7 @@ LAYOUTS: dict[str, Layout] = {
             Index("names", ("colonyname", "name", "sequencenr")),
             Index("colony", ("colonyname", "sequencenr")),
         ),
+        shard=True,
     ),
     "snapshots": Layout(
         "File snapshots",

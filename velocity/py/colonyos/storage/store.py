@@ -8,7 +8,7 @@ only close() changes its state.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sized
 from datetime import datetime, timedelta
 from time import time_ns
 from types import TracebackType
@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
+from velocity._core.engine import QueryBase
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
@@ -74,6 +75,10 @@ class Data:
         self.db = db
         for name in LAYOUTS:
             setattr(self, name, db.collection(name))
+        # Empty only if there are no attributes. Outside this process's engine, the length of a
+        # collection costs more than the query that it would save.
+        in_engine = isinstance(db._handle("attributes"), QueryBase)
+        self.possible_attributes: Sized = self.attributes if in_engine else [None]
         self.sequence = sequence_of(db, self.security)
         self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
 
@@ -198,6 +203,7 @@ class Store:
             layout.schema(name),
             consistency=self._levels.get(name, layout.level),
             if_not_exists=True,
+            shard=layout.shard,
         )
         there = {index.name for index in collection.indexes}
         for index in layout.indexes:
