@@ -1,8 +1,8 @@
 """Catalog: the definitions of all collections, in an unsharded MongoDB collection.
 
-An entry's `state` goes from "creating" through "live" and "dropping" to "dropped", and only a live
-entry has a `name`. Each step is recorded before the server's collections change, so `sweep` can
-finish the work of a client that died.
+An entry's `state` goes from "creating" through "live" and "dropping" to "dropped", and it has a
+`name` in the middle two. Each step is recorded before the server's collections change, so other
+clients can finish the work of one that died.
 """
 
 from __future__ import annotations
@@ -11,13 +11,19 @@ import re
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import CorruptionError, NotFoundError, UnavailableError
+from velocity._core.errors import (
+    CorruptionError,
+    NotFoundError,
+    PermissionDeniedError,
+    UnavailableError,
+)
+from velocity.py.api.outcomes import finishing, preparing
 from velocity.py.mongodb import ddl
 from velocity.py.mongodb.connection import Connection, StoredCollection
 from velocity.py.mongodb.definition import Definition, identity
@@ -55,14 +61,14 @@ class Catalog:
     # --- reading ---
 
     def all(self) -> list[Definition]:
-        return self._read({"state": "live"})
+        return self._read({"name": {"$exists": True}})
 
     def named(self, name: str) -> Definition | None:
         return next(iter(self._read({"name": name})), None)
 
     def current(self, number: int) -> Definition:
         """Read the definition of a collection that was seen before. Raises NotFoundError."""
-        for definition in self._read({"_id": number, "state": "live"}):
+        for definition in self._read({"_id": number, "name": {"$exists": True}}):
             return definition
         self._confirmed[number] = 0.0
         raise dropped(self._cache[number].name)
@@ -91,10 +97,18 @@ class Catalog:
         return abs(time.time() - self._confirmed[number])  # unlike time.monotonic, counts suspends
 
     def _read(self, query: Stored) -> list[Definition]:
+        """Finishes drops, so that no old handle can write to a collection reported as missing."""
         asked = time.time()
         with self._connection.call():
             entries = list(self._entries.find(query))
-        return [self._remember(_definition_of(entry), asked) for entry in entries]
+        definitions = []
+        for entry, definition in [(entry, _definition_of(entry)) for entry in entries]:
+            if entry.get("state") == "dropping":
+                with suppress(PermissionDeniedError), preparing():
+                    self._bury(definition.number, definition.stored_name)
+            else:
+                definitions.append(self._remember(definition, asked))
+        return definitions
 
     def _remember(self, definition: Definition, asked: float) -> Definition:
         known = self._cache.get(definition.number)
@@ -111,20 +125,13 @@ class Catalog:
         """Create a collection. Return False if the name is taken."""
         if self.named(name) is not None:
             return False
-        self._index_names()
         number = secrets.randbits(62) + 1
         stored_name = f"velocity.{re.sub('[^A-Za-z0-9_-]', '_', name[:40])}.{number:x}"
         sharded = sharded and self._connection.is_sharded
         empty = Definition(name, number, stored_name, level, sharded, b"", 0, 0.0, {})
-        definition = replace(_successor(empty, metadata), applying=0.0)
-        with self._connection.call(writes=True):
-            self._entries.insert_one(
-                {"_id": number, "format": FORMAT, "stored_name": stored_name, **_state("creating")}
-            )
-        ddl.create_documents(self._connection, definition)
-        ddl.create_indexes(self._connection, stored_name, definition.indexes)
-        if definition.key_tokens:
-            ddl.create_keys(self._connection, definition)
+        definition = _successor(empty, metadata)
+        with preparing():
+            self._prepare(definition)
         fields = {"name": name, "level": level, "sharded": sharded, **_state("live")}
         try:
             if self._set(number, {"state": "creating"}, fields | _changing(definition)):
@@ -132,45 +139,58 @@ class Catalog:
         except RejectedError as error:
             if error.code != DUPLICATE_KEY:
                 raise
-            self._remove(number, stored_name)
+            with suppress(UnavailableError):  # left to `sweep`
+                self._remove(number, stored_name)
             return False
         raise UnavailableError(f"creating collection {name!r} took too long", "not-applied")
 
     def drop(self, number: int) -> bool:
         """Drop a collection. Return False if it was dropped before."""
         with self._connection.call(writes=True):
-            change = {"$set": _state("dropping"), "$unset": {"name": "", "metadata": ""}}
-            entry = self._entries.find_one_and_update({"_id": number, "state": "live"}, change)
+            live = {"_id": number, "state": "live"}
+            entry = self._entries.find_one_and_update(live, {"$set": _state("dropping")})
         if entry is None:
             return False
-        self._bury(number, entry["stored_name"])
-        time.sleep(NAME_LEASE)
-        self._confirmed[number] = 0.0
+        with finishing("The collection will be dropped by the next call that looks it up"):
+            self._bury(number, entry["stored_name"])
         return True
 
     def sweep(self) -> None:
-        """Finish interrupted drops, and remove what no client can refer to any longer."""
-        old = {"state": {"$ne": "live"}, "since": {"$lt": time.time() - ABANDONED}}
-        interrupted = {"state": "dropping", "since": {"$lt": time.time() - ddl.TIMEOUT_MIN}}
-        with self._connection.call():
-            entries = list(self._entries.find({"$or": [old, interrupted]}))
-        for entry in entries:
-            number, stored_name = entry["_id"], entry["stored_name"]
-            if entry["state"] == "dropping":
-                self._bury(number, stored_name)
-            elif self._set(number, {"state": entry["state"]}, {"state": "dropped"}):
-                self._remove(number, stored_name)
+        """Remove the tombstones and unfinished collections that no client can refer to."""
+        old = {
+            "format": FORMAT,
+            "state": {"$in": ["creating", "dropped"]},
+            "since": {"$lt": time.time() - ABANDONED},
+        }
+        with preparing():
+            with self._connection.call():
+                entries = list(self._entries.find(old))
+            for entry in entries:
+                if self._set(entry["_id"], old, {"state": "dropped"}):
+                    self._remove(entry["_id"], entry["stored_name"])
 
-    def _index_names(self) -> None:
+    def _prepare(self, definition: Definition) -> None:
+        """Create a collection that has no name yet."""
+        connection, stored_name = self._connection, definition.stored_name
         if not self._is_indexed:
             index = {"name": "name", "key": {"name": 1}, "unique": True, "sparse": True}
-            command = {"createIndexes": CATALOG, "indexes": [index]}
-            self._connection.command(command, ddl.TIMEOUT_MIN)
+            connection.command({"createIndexes": CATALOG, "indexes": [index]}, ddl.TIMEOUT_MIN)
             self._is_indexed = True
+        entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
+        with connection.call(writes=True):
+            self._entries.insert_one(entry | _state("creating"))
+        ddl.create_documents(connection, definition)
+        ddl.create_indexes(connection, stored_name, definition.indexes)
+        if definition.key_tokens:
+            ddl.create_keys(connection, definition)
 
     def _bury(self, number: int, stored_name: str) -> None:
         ddl.replace_with_tombstone(self._connection, stored_name, CATALOG)
-        self._set(number, {}, _state("dropped"))
+        time.sleep(NAME_LEASE)
+        self._confirmed[number] = 0.0
+        change = {"$set": _state("dropped"), "$unset": {"name": "", "metadata": ""}}
+        with self._connection.call(writes=True):
+            self._entries.update_one({"_id": number, "state": "dropping"}, change)
 
     def _remove(self, number: int, stored_name: str) -> None:
         ddl.drop(self._connection, stored_name)
@@ -184,21 +204,22 @@ class Catalog:
 
         On return, no write that ignores the new metadata can commit.
         """
-        if old.applying:
-            self.settle(old)
         new = _successor(old, metadata)
-        with self.using(old):
+        with preparing(), self.using(old):
+            self.settle(old)
             if not self._may_alter:  # find out before the catalog changes
                 ddl.check_alterable(self._connection, old)
                 self._may_alter = True
             if new.key_tokens and not old.key_tokens:
                 ddl.create_keys(self._connection, new)
         same = {"state": "live", "generation": old.generation, "metadata": old.metadata}
+        new = replace(new, applying=time.time())
         if not self._set(old.number, same, _changing(new)):
             return False
-        self._apply(new)
-        if obsolete := sorted(set(old.key_tokens.values()) - set(new.key_tokens.values())):
-            ddl.delete_keys(self._connection, old.stored_name, obsolete)
+        with finishing("The schema or the indexes may have changed. Repeat the call"):
+            self._apply(new)
+            if obsolete := sorted(set(old.key_tokens.values()) - set(new.key_tokens.values())):
+                ddl.delete_keys(self._connection, old.stored_name, obsolete)
         return True
 
     def settle(self, definition: Definition) -> None:
@@ -248,7 +269,7 @@ class Catalog:
 
 def _successor(old: Definition, metadata: bytes) -> Definition:
     """A new unique index gets a new token, so that the keys of its predecessors are inert."""
-    new = replace(old, metadata=metadata, generation=old.generation + 1, applying=time.time())
+    new = replace(old, metadata=metadata, generation=old.generation + 1)
     identities = [identity(index) for index in new.indexes if index.unique]
     tokens = {each: old.key_tokens.get(each) or secrets.randbits(62) + 1 for each in identities}
     return replace(new, key_tokens=tokens)
@@ -274,5 +295,7 @@ def _definition_of(entry: dict[str, Any]) -> Definition:
         fields = {name: entry[name] for name in names}
         tokens = {each: int(token) for each, token in entry["key_tokens"].items()}
         return Definition(entry["name"], int(entry["_id"]), **fields, key_tokens=tokens)
-    except KeyError as error:
-        raise CorruptionError(f"the catalog entry {entry['_id']!r} lacks {error}") from None
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
+        raise CorruptionError(
+            f"cannot read the catalog entry of {entry['name']!r:.80}: {error!r:.80}"
+        ) from None

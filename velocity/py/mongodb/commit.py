@@ -17,6 +17,7 @@ from velocity._core.errors import ConflictError
 from velocity.py.backends.storage.primitives import Change
 from velocity.py.backends.storage.stage import StagePool
 from velocity.py.mongodb import transactions
+from velocity.py.mongodb.definition import without_pending
 from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.layout import encode_record
 from velocity.py.mongodb.searches import Searches
@@ -41,10 +42,22 @@ class _Part:
         if not write_documents(source, change, only_read(change)):
             return False
         release(source, self.released)
-        if duplicate := self.unique.acquire(source, self.acquired, change.puts):
-            duplicate.raise_for_write(source.definition.name)
-        metadata = change.new_metadata
+        metadata = self._acquire(source)
         return metadata is None or source.catalog.annotate(source.definition, metadata, session)
+
+    def _acquire(self, source: Source) -> bytes | None:
+        """Acquire the keys. Return the metadata to commit, or None if it stays as it is.
+
+        A pending index must not reject a write, because its author may have died. A duplicate
+        discards it instead. An author that is alive then starts again, and finds the duplicate.
+        """
+        keys, metadata = self.acquired, self.change.new_metadata
+        while duplicate := self.unique.acquire(source, keys, self.change.puts):
+            if not source.definition.is_pending(duplicate.definition):
+                duplicate.raise_for_write(source.definition.name)
+            metadata = without_pending(metadata or self.change.metadata, duplicate.definition)
+            keys = {key for key in keys if key.token != duplicate.token}
+        return metadata
 
 
 def commit(

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterable
 from typing import Any
 
+from velocity._core.errors import UnavailableError
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import INDEX_PREFIX, Definition, keys_name, stored_index
 from velocity.py.mongodb.errors import INDEX_NOT_FOUND, NAMESPACE_EXISTS, RejectedError
@@ -14,6 +15,7 @@ from velocity.py.records.index_info import IndexDefinition
 
 TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
 TOMBSTONE_ATTEMPTS = 100
+UUID_MISMATCH = 361  # the server's error code
 
 
 def create_documents(connection: Connection, definition: Definition) -> None:
@@ -73,15 +75,26 @@ def replace_with_tombstone(connection: Connection, stored_name: str, catalog: st
     """Drop a collection, and leave a view that fails all reads and writes.
 
     Without it, a write through an old handle would create the collection again and succeed.
+    Several clients may do this at once, so the drop specifies a UUID, which spares the view.
     """
     failing = [{"$limit": 1}, {"$replaceWith": "$dropped_collection"}]
     view = {"create": stored_name, "viewOn": catalog, "pipeline": failing}
-    for _ in range(TOMBSTONE_ATTEMPTS - 1):
-        drop(connection, stored_name)
+    for _ in range(TOMBSTONE_ATTEMPTS):
+        with connection.call(max(connection.timeout, TIMEOUT_MIN)):
+            found = next(connection.database.list_collections(filter={"name": stored_name}), None)
+        if found is not None and found["type"] == "view":
+            break
+        if found is not None:
+            command = {"drop": stored_name, "collectionUUID": found["info"]["uuid"]}
+            _run(connection, command, tolerated=UUID_MISMATCH)
         if _run(connection, view, tolerated=NAMESPACE_EXISTS):
-            return
-    drop(connection, stored_name)
-    _run(connection, view)
+            break
+    else:
+        raise UnavailableError(
+            "concurrent writes keep creating the dropped collection. Stop them, and retry",
+            "unknown",
+        )
+    _run(connection, {"drop": keys_name(stored_name)})
 
 
 def _validator(definition: Definition) -> Stored:

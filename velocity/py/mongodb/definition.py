@@ -18,6 +18,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition
 
 INDEX_PREFIX = "velocity_"
+KEYS_MAX = 32  # fields of a MongoDB index
 
 
 class StoredIndex(NamedTuple):
@@ -84,6 +85,25 @@ class Definition:
         unique = (index for index in reversed(self.indexes) if index.unique)
         return {self.key_tokens[identity(index)]: index for index in unique}
 
+    def is_pending(self, index: IndexDefinition) -> bool:
+        """Whether only pending definitions have this unique index."""
+        return not _has_unique(self.unpacked, index)
+
+
+def without_pending(metadata: bytes, index: IndexDefinition) -> bytes:
+    """Return metadata without the pending definitions that have this unique index."""
+    unpacked = unpack(metadata)
+    unpacked[PENDING] = {
+        token: each
+        for token, each in unpacked.get(PENDING, {}).items()
+        if not _has_unique(unpack(each["definition"]), index)
+    }
+    return pack(unpacked)
+
+
+def _has_unique(metadata: Metadata, index: IndexDefinition) -> bool:
+    return identity(index) in (identity(each) for each in indexes_of(metadata) if each.unique)
+
 
 def keys_name(stored_name: str) -> str:
     """Return the name of the MongoDB collection with the keys of a collection's unique indexes."""
@@ -106,18 +126,26 @@ def stored_index(index: IndexDefinition) -> StoredIndex | None:
     """
     fields = takewhile(lambda field: not has_position(field[0]), index.fields)
     keys = {encode_path(path): direction for path, direction in fields}
+    if 0 < len(keys) < KEYS_MAX:
+        keys["_id"] = 1  # gives ties the same order on all shards
     partial = {
-        encode_path(path): condition
-        for path, condition in (index.where or {}).items()
-        if not path.startswith("$") and not has_position(path) and _is_equality(condition)
+        encode_path(path): values[0] if len(values) == 1 else {"$in": values}
+        for path, condition in sorted((index.where or {}).items())
+        if not path.startswith("$") and not has_position(path) and (values := _allowed(condition))
     }
     return StoredIndex(keys, partial) if keys else None
 
 
-def _is_equality(condition: Any) -> bool:
+def _allowed(condition: Any) -> list[Any]:
+    """Return the values of a simple equality or `$in`, or none for any other condition.
+
+    They are normalized, because MongoDB rejects a second index with an equivalent filter.
+    """
     is_list = isinstance(condition, Mapping) and list(condition) == ["$in"]
     values = condition["$in"] if is_list else [condition]
-    return bool(values) and all(type(value) in (str, int, bool) for value in values)
+    if not all(type(value) in (str, int, bool) for value in values):
+        return []
+    return sorted({repr(value): value for value in values}.values(), key=repr)
 
 
 def _digest(fields: Metadata) -> str:

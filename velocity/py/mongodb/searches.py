@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from velocity.py.backends.storage.primitives import Record
+from velocity.py.backends.storage.reads import live
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
@@ -48,7 +49,7 @@ class Find:
             return True
         if self._sort_keys(again) != self._keys:
             return False
-        return _stamps(source.read(list(self._stamps))) == self._stamps
+        return _stamps(live(source.read(list(self._stamps)))) == self._stamps
 
     def _sort_keys(self, records: Sequence[Record]) -> list[bytes]:
         return [sort_key({**each.fields, ID: each.id}, self._order) for each in records]

@@ -10,12 +10,15 @@ from __future__ import annotations
 import hashlib
 import time
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, NamedTuple
+from contextlib import suppress
+from typing import Any, NamedTuple, NoReturn
 
 from pymongo import DeleteOne, ReplaceOne
 
 from velocity._core.engine import create_index, find_index
+from velocity._core.errors import SchemaError
 from velocity.py.backends.storage.primitives import Change, Record
+from velocity.py.backends.storage.reads import live
 from velocity.py.backends.storage.stage import Stage, StagePool
 from velocity.py.embedded import indexes
 from velocity.py.mongodb.layout import encode_expiry
@@ -36,22 +39,25 @@ class Key(NamedTuple):
 class Duplicate(NamedTuple):
     """Two records with the same key."""
 
+    token: int
     definition: IndexDefinition
     holder: Record
     other: Record
 
-    def raise_for_write(self, collection: str) -> None:
+    def raise_for_write(self, collection: str) -> NoReturn:
         """Raise the embedded engine's UniqueError for a write of the second record."""
         with Stage() as stage:
             staged = stage.collection(collection, b"", [self.holder._replace(expires=0)])
             indexes.create(staged, self.definition)
             stage.engine.apply([("put", staged, self.other.id, self.other.fields, None, None)])
+        raise AssertionError("different keys have the same digest")
 
-    def raise_for_build(self, collection: str) -> None:
+    def raise_for_build(self, collection: str) -> NoReturn:
         """Raise the embedded engine's UniqueError for a new index."""
         with Stage() as stage:
             records = [each._replace(expires=0) for each in (self.holder, self.other)]
             indexes.create(stage.collection(collection, b"", records), self.definition)
+        raise AssertionError("different keys have the same digest")
 
 
 class UniqueKeys:
@@ -62,20 +68,26 @@ class UniqueKeys:
 
     def of(self, records: Collection[Record]) -> set[Key]:
         """Return the keys of records, as the embedded engine computes them."""
-        keys: set[Key] = set()
-        if not records or not self._indexes:
-            return keys
-        expiry = {record.id: record.expires for record in records}
-        with self._stages.stage() as stage, fixed_time(time.time_ns()):
-            for token, (name, fields, _, where) in self._indexes.items():
-                staged = stage.collection("keys", b"", (r._replace(expires=0) for r in records))
-                create_index(staged, name, fields, False, where)
-                index = find_index(staged, name)
-                assert index is not None
-                for (values, _), document in zip(index.scan(), index.documents()):
-                    digest = hashlib.sha256(token.to_bytes(8, "big") + index.key(values)).digest()
-                    keys.add(Key(digest, token, document.id, expiry[document.id]))
-        return keys
+        return {key for token in self._indexes for key in self._in_index(token, records)}
+
+    def _in_index(self, token: int, records: Collection[Record]) -> list[Key]:
+        """A record that cannot be indexed has no keys: it has expired, or the index is pending."""
+        if not records:
+            return []
+        name, fields, _, where = self._indexes[token]
+        expiry, prefix = {each.id: each.expires for each in records}, token.to_bytes(8, "big")
+        with self._stages.stage() as stage, fixed_time(time.time_ns()), suppress(SchemaError):
+            staged = stage.collection("keys", b"", (each._replace(expires=0) for each in records))
+            create_index(staged, name, fields, False, where)
+            index = find_index(staged, name)
+            assert index is not None
+            return [
+                Key(hashlib.sha256(prefix + index.key(values)).digest(), token, id, expiry[id])
+                for (values, _), id in zip(index.scan(), (each.id for each in index.documents()))
+            ]
+        if len(records) == 1:
+            return []
+        return [key for each in records for key in self._in_index(token, [each])]
 
     def changed_by(self, change: Change) -> tuple[set[Key], set[Key]]:
         """Return the keys that a commit acquires, and those that it releases."""
@@ -91,24 +103,30 @@ class UniqueKeys:
         by_id = {record.id: record for record in records}
         for key in keys:
             if (first := wanted.setdefault(key.digest, key)) != key:
-                return Duplicate(self._indexes[key.token], by_id[first.holder], by_id[key.holder])
-        holders = {record.id: record for record in self._other_holders(source, wanted)}
+                return self._duplicate(key.token, by_id[first.holder], by_id[key.holder])
+        recorded = holder_ids(source, wanted)
+        others = list({id for digest, id in recorded.items() if id != wanted[digest].holder})
+        holders = {record.id: record for record in live(source.read(others))} if others else {}
         for held in sorted(self.of(holders.values())):
             if held.digest in wanted and (id := wanted[held.digest].holder) != held.holder:
-                return Duplicate(self._indexes[held.token], holders[held.holder], by_id[id])
+                return self._duplicate(held.token, holders[held.holder], by_id[id])
         _write(source, [ReplaceOne({"_id": key.digest}, _entry(key), upsert=True) for key in keys])
         return None
 
-    def _other_holders(self, source: Source, wanted: Mapping[bytes, Key]) -> list[Record]:
-        digests, ids = list(wanted), set()
-        for at in range(0, len(digests), IDS_MAX):
-            query = {"_id": {"$in": digests[at : at + IDS_MAX]}}
-            with source.call():
-                for entry in source.keys.find(query, session=source.session):
-                    if entry["holder"] != wanted[entry["_id"]].holder:
-                        ids.add(entry["holder"])
-        now = time.time_ns()
-        return [record for record in source.read(list(ids)) if record.is_live(now)] if ids else []
+    def _duplicate(self, token: int, holder: Record, other: Record) -> Duplicate:
+        return Duplicate(token, self._indexes[token], holder, other)
+
+
+def holder_ids(source: Source, digests: Collection[bytes]) -> dict[bytes, str]:
+    """Return the id that is recorded for each key that has an entry."""
+    listed, ids = list(digests), {}
+    for at in range(0, len(listed), IDS_MAX):
+        some = listed[at : at + IDS_MAX]
+        with source.call():
+            query = {"_id": {"$in": some}}
+            for entry in source.keys.find(query, batch_size=len(some) + 1, session=source.session):
+                ids[entry["_id"]] = entry["holder"]
+    return ids
 
 
 def release(source: Source, keys: Iterable[Key]) -> None:
