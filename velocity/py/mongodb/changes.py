@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 import math
-import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
-from typing import Any, NamedTuple
-
-from bson import Timestamp
+from typing import NamedTuple
 
 from velocity._core.engine import make_documents
-from velocity._core.errors import CorruptionError, HistoryLostError, StorageError, VelocityError
+from velocity._core.errors import CorruptionError, HistoryLostError, VelocityError
 from velocity.py.mongodb.catalog import dropped
 from velocity.py.mongodb.clock import latest_tick
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, decode_record
-from velocity.py.mongodb.sequences import Numbering, Place, tick_of, time_of
+from velocity.py.mongodb.sequences import Numbering, Place, before, tick_of, time_of, time_of_token
 from velocity.py.records.change_event import ChangeEvent, ChangeKind
 
 WATCH_AGAIN = "Read the collection again, then start a new change stream"
 OVERHEAD = 300  # bytes of memory that a change takes in addition to its document
-CLOSE_TIMEOUT = 1.0  # seconds; the server also closes a cursor that is not used
+BATCH = 1000  # events per reply
+HISTORY_LOST = {136, 286}  # the server's error codes: CappedPositionLost, ChangeStreamHistoryLost
 
-_HISTORY_LOST = (136, 286)  # the server's error codes
-_TOKEN = re.compile("82([0-9A-F]{8})([0-9A-F]{8})")
+# Times in seconds.
+WAIT = 0.05  # of one read; a router also polls the shards at this interval
+CLOSE_TIMEOUT = 1.0  # the server also closes a cursor that is not used
+
 # An event is limited to 16 MiB, so it must contain the document only once.
 _PROJECTION = {
     **dict.fromkeys(("operationType", "ns.coll", "clusterTime", "wallTime"), 1),
@@ -50,15 +50,13 @@ class Stream:
 
     Attributes:
         names: The name of each collection, by its stored name.
-        wait: The seconds for which a read waits. A router also polls the shards at this interval.
         tick: All changes of earlier ticks have been returned.
     """
 
-    def __init__(
-        self, connection: Connection, names: Mapping[str, str], tick: int, wait: float
-    ) -> None:
-        self.names, self.tick, self.wait = names, tick, wait
+    def __init__(self, connection: Connection, names: Mapping[str, str], tick: int) -> None:
+        self.names, self.tick = names, tick
         self._connection = connection
+        self._returned: dict[str, Place] = {}  # the last change of each collection
         self._numberings: dict[str, Numbering] = defaultdict(Numbering)
         selected = [{"ns.coll": {"$in": list(names)}}, {"operationType": "invalidate"}]
         # The first batch may take a long scan of the oplog.
@@ -72,7 +70,8 @@ class Stream:
                     full_document="whenAvailable",
                     full_document_before_change="whenAvailable",
                     start_at_operation_time=time_of(tick),
-                    max_await_time_ms=round(1000 * wait),
+                    max_await_time_ms=round(1000 * WAIT),
+                    batch_size=BATCH,
                     session=self._session,
                 )
             )
@@ -88,13 +87,18 @@ class Stream:
         """The cluster time of the last reply."""
         return latest_tick(self._session)
 
+    def has_all_after(self, stored_name: str, place: Place) -> bool:
+        """Whether further reads return every change of a collection after a place."""
+        is_ahead = place < before(self.tick) or place < self._returned.get(stored_name, place)
+        return stored_name in self.names and not is_ahead
+
     def read(self, seconds: float | None) -> Change | None:
         """Advance by one event or one wait, within a time limit as in `Connection.call`."""
         with self._call(seconds):
             event = self._events.try_next()
         if event is None:
             if token := self._events.resume_token:
-                self.tick = max(self.tick, tick_of(_time_of_token(token)))
+                self.tick = max(self.tick, tick_of(time_of_token(token)))
             return None
         self.tick = tick_of(event["clusterTime"])
         if event["operationType"] == "invalidate":
@@ -104,8 +108,10 @@ class Stream:
         transaction = (event["lsid"], event["txnNumber"]) if "txnNumber" in event else None
         place = self._numberings[stored_name].place(self.tick, transaction)
         outcome = _outcome(event, self.names[stored_name], place)
-        size = OVERHEAD + (event.get("size") or 0)
-        return None if outcome is None else Change(stored_name, place, outcome, size)
+        if outcome is None:
+            return None
+        self._returned[stored_name] = place
+        return Change(stored_name, place, outcome, OVERHEAD + (event.get("size") or 0))
 
     def close(self) -> None:
         with suppress(VelocityError), self._connection.call(CLOSE_TIMEOUT):
@@ -117,23 +123,17 @@ class Stream:
             with self._connection.call(seconds):
                 yield
         except RejectedError as error:
-            if error.code not in _HISTORY_LOST:
+            if error.code not in HISTORY_LOST:
                 raise
             raise HistoryLostError(
                 f"the next changes are no longer in MongoDB's oplog. {WATCH_AGAIN}"
             ) from error
 
 
-def _time_of_token(token: Mapping[str, Any]) -> Timestamp:
-    """Return the cluster time that a resume token starts with.
-
-    Nothing else reports how far an idle stream has read. The format is not documented, so any
-    other is rejected.
-    """
-    match = _TOKEN.match(str(token.get("_data")))
-    if match is None:
-        raise StorageError(f"MongoDB's resume token has an unknown format: {token!r:.80}")
-    return Timestamp(int(match[1], 16), int(match[2], 16))
+def is_probe(stored: Stored) -> bool:
+    """Whether a document is a transaction's lock on an absent id."""
+    metadata = stored.get("_v")
+    return isinstance(metadata, dict) and "v" not in metadata
 
 
 def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityError | None:
@@ -147,7 +147,8 @@ def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityEr
             f"MongoDB no longer has the document of the next change of collection {name!r} "
             f"(its pre-image). {WATCH_AGAIN}"
         )
-    previous = (old or {}).get("_v") or {}
+    metadata = (old or {}).get("_v")
+    previous = metadata if isinstance(metadata, dict) else {}
     try:
         return _write(event, previous, place) if new else _removal(event, previous, place)
     except CorruptionError as error:
@@ -156,7 +157,7 @@ def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityEr
 
 def _write(event: Stored, previous: Stored, place: Place) -> ChangeEvent | None:
     stored = event["fullDocument"]
-    if "_v" in stored and "v" not in stored["_v"]:
+    if is_probe(stored):
         return None
     record = decode_record(stored)
     if (record.version, record.stamp) == (previous.get("v"), previous.get("m")):

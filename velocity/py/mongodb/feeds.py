@@ -15,26 +15,24 @@ from weakref import WeakKeyDictionary
 from velocity._core.engine import detect_fork
 from velocity._core.errors import HistoryLostError, UnavailableError
 from velocity.py.mongodb import clock
-from velocity.py.mongodb.changes import Change, Stream
+from velocity.py.mongodb.changes import WAIT, Change, Stream
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.sequences import TICKS_PER_SECOND, Place, before
 from velocity.py.mongodb.subscription import Subscription
 from velocity.py.runtime.forks import reset_on_fork
 
-CONNECTIONS_MAX = 8  # that the feeds use at a time
 LAG_MAX = 3 * TICKS_PER_SECOND  # of a feed that counts as current
 
 # Times in seconds.
-BUSY_WAIT, IDLE_WAIT = 0.02, 0.1  # of one read
-BUSY_PERIOD = 1.0  # after a change
-NUDGE_INTERVAL_MAX = 1.0
+NUDGE_INTERVAL_MIN, NUDGE_INTERVAL_MAX = 1.5 * WAIT, 1.0
+STREAM_MIN = 0.25  # a stream is read for this long before it is reopened
 LINGER = 5.0  # a feed ends when none of its watches was used for this long
 RETRY_DELAY = 0.1
 JOIN_TIMEOUT = 1.0
 
 
 class Feeds:
-    """Assigns subscriptions to feeds. `lock` guards the assignment and the feeds' positions."""
+    """Assigns subscriptions to feeds. `lock` guards the assignment."""
 
     def __init__(self) -> None:
         self.closed = False
@@ -43,7 +41,6 @@ class Feeds:
 
     def _reset(self) -> None:
         self.lock = threading.RLock()
-        self.connections = threading.Semaphore(CONNECTIONS_MAX)
         self.running: set[Feed] = set()
         self.assigned: WeakKeyDictionary[Subscription, Feed] = WeakKeyDictionary()
 
@@ -55,18 +52,20 @@ class Feeds:
             if subscription in self.assigned or subscription.error or self.closed:
                 return
             tick = subscription.place.next_tick
-            feed = self.current_feed(tick) or Feed(self, subscription.connection, tick, is_current)
-            feed.add(subscription)
+            feed = self.current_feed(math.inf if is_current else tick)
+            self.assigned[subscription] = feed or Feed(
+                self, subscription.connection, tick, is_current
+            )
 
     def unsubscribe(self, subscription: Subscription) -> None:
         detect_fork()
         with self.lock:
             self.assigned.pop(subscription, None)
 
-    def current_feed(self, tick: int, other_than: Feed | None = None) -> Feed | None:
-        """Return a feed that is about to read a tick."""
+    def current_feed(self, tick: float, other_than: Feed | None = None) -> Feed | None:
+        """Return a feed that keeps up with the writes and has not passed a tick."""
         for feed in self.running:
-            if feed is not other_than and feed.is_current and 0 <= tick - feed.tick <= LAG_MAX:
+            if feed is not other_than and feed.is_current and feed.tick <= tick:
                 return feed
         return None
 
@@ -93,6 +92,9 @@ class _Barrier(NamedTuple):
 class Feed:
     """A thread that reads one stream, for as long as it has subscriptions in use.
 
+    A subscription that needs another collection or an earlier change receives nothing until the
+    stream is reopened. The stream makes progress in between, however often that is required.
+
     Attributes:
         tick: The changes of all earlier ticks have been published.
         is_current: Whether it keeps up with the writes.
@@ -102,23 +104,13 @@ class Feed:
         self.tick, self.is_current = tick, is_current
         self._feeds, self._connection = feeds, connection
         self._stream: Stream | None = None
-        self._must_reopen = False
         self._barrier: _Barrier | None = None
-        self._wait = BUSY_WAIT
-        self._changed = self._advanced = time.monotonic()
-        self._latest_tick = self._nudged_tick = 0
+        self._opened = self._advanced = time.monotonic()
+        self._first_tick = self._latest_tick = self._nudged_tick = 0
         # Not a BackgroundThread: under gevent, the driver's sockets belong to one native thread.
         self.thread = threading.Thread(target=self._run, name="velocity-feed", daemon=True)
         self.thread.start()
         feeds.running.add(self)
-
-    def add(self, subscription: Subscription) -> None:
-        """Take over a subscription that needs nothing before `tick`. The caller has the lock."""
-        stream = self._stream
-        is_included = stream is not None and subscription.stored_name in stream.names
-        if not is_included or subscription.place.next_tick <= self.tick:
-            self._must_reopen = True
-        self._feeds.assigned[subscription] = self
 
     def _members(self) -> list[Subscription]:
         return [each for each, feed in self._feeds.assigned.items() if feed is self]
@@ -159,32 +151,40 @@ class Feed:
             if not in_use:
                 self._end()
                 return False
-            reopen, self._must_reopen = self._must_reopen, False
-            is_paused = all(each.is_full for each in in_use)
-            if is_paused:
-                self.is_current = False
-        names = {each.stored_name: each.name for each in members}
-        stream = self._stream
-        if reopen or (stream and (stream.names, stream.wait) != (names, self._wait)):
-            self._close_stream()
-        if is_paused:
-            time.sleep(BUSY_WAIT)
+            if all(each.is_full for each in in_use):
+                self.is_current, members = False, []
+            for member in [each for each in members if each.is_full]:
+                del self._feeds.assigned[member]  # it subscribes again when its queue is empty
+                members.remove(member)
+        if not members:
+            time.sleep(WAIT)
             return True
-        with self._feeds.connections:
-            self._prompt_shards(any(each.requested > each.caught_up for each in members))
-            stream = self._stream = self._stream or Stream(
-                self._connection, names, self.tick, self._wait
-            )
-            # A feed that is behind may have to scan much of the oplog for one change.
-            change = stream.read(None if self.is_current else math.inf)
+        stream, served = self._stream_for(members)
+        self._prompt_shards(any(each.requested > each.caught_up for each in members))
+        # A feed that is behind may have to scan much of the oplog for one change.
+        change = stream.read(None if self.is_current else math.inf)
         self._latest_tick = stream.latest_tick
         with self._feeds.lock:
-            if not self._must_reopen:
-                self._publish(change, stream.tick)
-                self._merge()
+            self._advance(change, stream.tick)
+            self._publish(change, served)
+            self._merge()
         if not stream.alive:
             self._close_stream()
         return True
+
+    def _stream_for(self, members: list[Subscription]) -> tuple[Stream, list[Subscription]]:
+        """Return the stream to read, and the members that have missed none of its changes."""
+        names = {each.stored_name: each.name for each in members}
+        if stream := self._stream:
+            served = [m for m in members if stream.has_all_after(m.stored_name, m.place)]
+            is_new = self.tick == self._first_tick or time.monotonic() < self._opened + STREAM_MIN
+            if is_new or (served, stream.names) == (members, names):
+                return stream, served
+            self._close_stream()
+        self.tick = self._first_tick = min(each.place.next_tick for each in members)
+        self._stream = Stream(self._connection, names, self.tick)
+        self._opened = time.monotonic()
+        return self._stream, members
 
     def _prompt_shards(self, needs_barrier: bool) -> None:
         """Set a barrier, or nudge the shards if they may be holding back a change.
@@ -197,40 +197,39 @@ class Feed:
             self._barrier = _Barrier(now, Place(clock.current_sequence(self._connection)))
         elif self._connection.is_sharded:
             written = self._latest_tick > self._nudged_tick
-            if now - self._advanced >= (1.5 * self._wait if written else NUDGE_INTERVAL_MAX):
+            if now - self._advanced >= (NUDGE_INTERVAL_MIN if written else NUDGE_INTERVAL_MAX):
                 self._nudged_tick = clock.nudge(self._connection)
                 self._advanced = time.monotonic()
 
-    def _publish(self, change: Change | None, tick: int) -> None:
-        now, passed = time.monotonic(), before(tick)
-        if change is not None:
-            self._changed = now
-        else:  # reopening the stream would discard the changes that it has buffered
-            self._wait = BUSY_WAIT if now - self._changed < BUSY_PERIOD else IDLE_WAIT
-        if change is not None or tick > self.tick:
-            self._advanced = now
-        self.tick, self.is_current = tick, self._latest_tick - tick <= LAG_MAX
-        reached = None
+    def _advance(self, change: Change | None, tick: int) -> None:
+        """Record the result of a read.
+
+        A feed becomes current only where it finds no change. Otherwise the others would merge with
+        that of a slow watch, and read each burst of writes again and again.
+        """
+        has_moved = tick > self.tick
+        if change is not None or has_moved:
+            self._advanced = time.monotonic()
+        keeps_up = self.is_current or (change is None and has_moved)
+        self.tick, self.is_current = tick, keeps_up and self._latest_tick - tick <= LAG_MAX
+
+    def _publish(self, change: Change | None, served: list[Subscription]) -> None:
+        passed, reached = before(self.tick), None
         if self._barrier is not None and passed >= self._barrier.place:
             reached, self._barrier = self._barrier, None
-        for member in self._members():
-            if member.is_full:
-                del self._feeds.assigned[member]
-                continue
+        for member in served:
             if change is not None:
                 member.offer(change)
             member.place = max(member.place, passed)
             if reached is not None:
-                member.caught_up = reached.time
+                member.caught_up = max(member.caught_up, reached.time)
                 member.wake()
 
     def _merge(self) -> None:
         """Hand the subscriptions to another current feed that is not ahead of this one."""
-        if self.is_current and self._barrier is None:
-            if other := self._feeds.current_feed(self.tick, other_than=self):
-                for member in self._members():
-                    other.add(member)
-                self._end()
+        if self.is_current and (other := self._feeds.current_feed(self.tick, other_than=self)):
+            self._feeds.assigned.update(dict.fromkeys(self._members(), other))
+            self._end()
 
     def _close_stream(self) -> None:
         stream, self._stream = self._stream, None

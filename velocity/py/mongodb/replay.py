@@ -16,14 +16,14 @@ from pymongo.errors import OperationFailure
 
 from velocity._core.errors import BackupError
 from velocity.py.backends.storage.primitives import Record
-from velocity.py.mongodb.changes import _time_of_token
+from velocity.py.mongodb.changes import BATCH, HISTORY_LOST, is_probe
 from velocity.py.mongodb.clock import nudge
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.mongodb.sequences import time_of_token
 
 POLL_MS = 100
-BATCH = 1000  # events per reply
-_HISTORY_LOST = {47, 286}  # the server's error codes: NoMatchingDocument, ChangeStreamHistoryLost
+_HISTORY_LOST = HISTORY_LOST | {47}  # NoMatchingDocument: a pre-image is missing
 _WRITES = ["insert", "update", "replace", "delete"]
 _KEPT = "ns", "clusterTime", "lsid", "txnNumber", "documentKey", "fullDocument"
 
@@ -82,7 +82,7 @@ def _events(
         max_await_time_ms=POLL_MS,
         batch_size=BATCH,
     ) as stream:
-        while stream.resume_token is None or _time_of_token(stream.resume_token) <= stop:
+        while stream.resume_token is None or time_of_token(stream.resume_token) <= stop:
             if not stream.alive:
                 raise BackupError("the database was dropped during the backup")
             if (event := stream.try_next()) is not None:
@@ -106,10 +106,5 @@ def _after_commits(
 
 def _change(event: Stored) -> Change:
     stored = event.get("fullDocument")
-    record = None if stored is None or _is_lock(stored) else decode_record(stored)
+    record = None if stored is None or is_probe(stored) else decode_record(stored)
     return Change(event["ns"]["coll"], event["documentKey"]["_id"], record)
-
-
-def _is_lock(stored: Stored) -> bool:
-    """Whether a document is a transaction's lock on an absent id."""
-    return "_v" in stored and "v" not in stored["_v"]

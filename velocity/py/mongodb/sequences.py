@@ -7,7 +7,9 @@ same cluster time, which happens on different shards.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+import re
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from bson import Timestamp
 
@@ -18,6 +20,8 @@ SECONDS_MAX = 1 << 31
 TICKS_PER_SECOND = 1 << 24
 RANKS = 1 << 8
 END = 1 << 63  # a position after all changes of a batch
+
+_TOKEN = re.compile("82([0-9A-F]{8})([0-9A-F]{8})")
 
 
 class Place(NamedTuple):
@@ -51,6 +55,18 @@ def tick_of(time: Timestamp) -> int:
 def time_of(tick: int) -> Timestamp:
     seconds, increment = divmod(tick, TICKS_PER_SECOND)
     return Timestamp(EPOCH + seconds, increment)
+
+
+def time_of_token(token: Mapping[str, Any]) -> Timestamp:
+    """Return the cluster time that a resume token starts with.
+
+    Nothing else reports how far an idle stream has read. The format is not documented, so any
+    other is rejected.
+    """
+    match = _TOKEN.match(str(token.get("_data")))
+    if match is None:
+        raise StorageError(f"MongoDB's resume token has an unknown format: {token!r:.80}")
+    return Timestamp(int(match[1], 16), int(match[2], 16))
 
 
 class Numbering:
