@@ -48,9 +48,11 @@ TRAITS = {
     "large_writes": "writes larger than a Raft message",
     "live_scans": "scans that notice the expiry of documents that they have read ahead",
     "no_outbox": "an engine that keeps and reads no documents on behalf of other replicas",
+    "ordered_batches": "events of a batch with one sequence number, in the order of its writes",
     "same_process": "a handle that is not a client of a server",
     "sequence_numbers": "stats().sequence as the sequence number of the last write",
     "single_node": "a database that is not replicated",
+    "timely_expiry": "expiry events within about a second",
     "unshared": "a data directory without the files that share=True adds",
     "storage_primitives": "a subclass of StorageBackend",
 }

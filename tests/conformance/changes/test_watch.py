@@ -16,8 +16,14 @@ from velocity import BatchOperation, ChangeEvent, DatabaseClosedError, NotFoundE
 pytestmark = pytest.mark.needs("watch")
 
 
+@pytest.fixture
+def comparable(backend):
+    """Makes a list of the results of batches, sorted if the backend does not keep their order."""
+    return sorted if "ordered_batches" in backend.lacks else list
+
+
 @pytest.mark.needs("atomic")
-def test_each_write_method_emits_an_event(db, users):
+def test_each_write_method_emits_an_event(db, users, comparable):
     other = db.create_collection("other")
     with users.watch() as watch:
         users.insert("a", {"n": 1})
@@ -36,7 +42,7 @@ def test_each_write_method_emits_an_event(db, users):
             tx.put("other", "b", {})
             tx.delete("users", "a")
         events = drain(watch)
-    assert plain(events) == [
+    assert plain(events[:-2]) == [
         ("insert", "a", {"n": 1}, 1),
         ("update", "a", {"n": 2}, 2),
         ("update", "a", {"n": 2, "m": 1}, 3),
@@ -45,11 +51,24 @@ def test_each_write_method_emits_an_event(db, users):
         ("update", "a", {"n": 10}, 6),
         ("delete", "a", None, 6),
         ("insert", "a", {}, 1),
-        ("insert", "b", {"n": 1}, 1),
-        ("delete", "a", None, 1),
     ]
-    assert places(events)[-1][0] == places(events)[-2][0]
+    transaction = [("insert", "b", {"n": 1}, 1), ("delete", "a", None, 1)]
+    assert comparable(plain(events[-2:])) == comparable(transaction)
+    places(events)
     assert events[0].document.created == events[0].document.modified
+
+
+@pytest.mark.needs("atomic", "ordered_batches")
+def test_events_of_a_transaction_share_one_sequence_number(db, users):
+    db.create_collection("other")
+    users.put("a", {})
+    with users.watch() as watch:
+        with db.transaction() as tx:
+            tx.put("users", "b", {"n": 1})
+            tx.put("other", "b", {})
+            tx.delete("users", "a")
+        first, second = places(drain(watch))
+    assert first[0] == second[0]
 
 
 @pytest.mark.needs("atomic", "sequence_numbers")
@@ -82,6 +101,7 @@ def test_large_document_is_delivered(users):
     ]
 
 
+@pytest.mark.needs("timely_expiry")
 def test_expiry_emits_an_expire_event(users):
     watch = users.watch()
     users.insert("short", {"n": 1}, ttl=0.05)
@@ -254,7 +274,7 @@ def test_selective_filter_skips_other_changes(users):
     assert watch.next(0.01) is None
 
 
-def test_id_filter_also_applies_to_deletes(users):
+def test_id_filter_also_applies_to_deletes(users, comparable):
     """Delete events are delivered only for the ids that the filter specifies."""
     users.put("kept", {"n": 1})
     watch = users.watch({"_id": {"$in": ["a", "kept"]}, "n": {"$gte": 1}})
@@ -263,21 +283,18 @@ def test_id_filter_also_applies_to_deletes(users):
     users.update("a", {"n": 0})
     users.delete_many(["a", "b", "kept"])
     seen = [(event.kind, event.id) for event in drain(watch)]
-    assert seen == [("insert", "a"), ("delete", "a"), ("delete", "kept")]
+    assert comparable(seen) == comparable([("insert", "a"), ("delete", "a"), ("delete", "kept")])
     seen = [(event.kind, event.id) for event in drain(either)]
-    assert seen == [
-        ("insert", "b"),
-        ("insert", "c"),
-        *(("delete", id) for id in ("a", "b", "kept")),
-    ]
+    deletes = [("delete", id) for id in ("a", "b", "kept")]
+    assert comparable(seen) == comparable([("insert", "b"), ("insert", "c"), *deletes])
     with pytest.raises(QueryError):
         users.watch({"_id": {"$nonsense": 1}})
 
 
-def test_regex_filter(users):
+def test_regex_filter(users, comparable):
     watch = users.watch({"name": {"$regex": "^an+"}})
     users.put_many((name, {"name": name}) for name in ("ann", "bob", "anna", "man"))
-    assert [event.id for event in drain(watch)] == ["ann", "anna"]
+    assert comparable(event.id for event in drain(watch)) == ["ann", "anna"]
 
 
 @pytest.mark.parametrize("filter", [{"$nonsense": 1}, {"n": {"$gt": 1, "x": 2}}, 5, "n"])

@@ -40,6 +40,7 @@ class FirstIsLate:
         return result
 
 
+@pytest.mark.needs("ordered_batches")
 def test_task_receives_events_buffered_by_another_task(users):
     async def main():
         run = FirstIsLate()
