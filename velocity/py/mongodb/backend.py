@@ -14,6 +14,7 @@ from velocity._core.engine import make_documents
 from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.backend import Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Call
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.backends.storage import reads, writes
 from velocity.py.backends.storage.backend import StorageBackend
@@ -22,7 +23,7 @@ from velocity.py.embedded.metadata import unpack
 from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import commit, ddl, loading, queries, transactions
-from velocity.py.mongodb.admin import MongoAdmin
+from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin
 from velocity.py.mongodb.catalog import Catalog
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import identity, indexes_of
@@ -46,6 +47,7 @@ class MongoBackend(StorageBackend):
 
     capabilities = Capabilities(change_count=False, search=False)
     collection_type = MongoCollection
+    admin: MongoAdmin
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
         super().__init__(options)
@@ -62,6 +64,13 @@ class MongoBackend(StorageBackend):
         self.watches.close()
         self.connection.close()
         self.rules.clear()
+
+    def intercept(self, call: Call) -> Any:
+        kind = CALL_KINDS.get(call.method.name)
+        if kind is None:
+            return call.run()
+        with self.admin.log.timing(kind):
+            return call.run()
 
     def source(self, number: int) -> Source:
         """Return a collection with its cached definition."""
@@ -113,6 +122,8 @@ class MongoBackend(StorageBackend):
 
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
         source = self.source(collection._number)
+        if not ids:
+            self.entry_of(collection)  # raises NotFoundError if it was dropped
         for id in ids:
             Document(id, {})  # raises SchemaError for an invalid id
         found = {record.id: record for record in reads.live(source.read(list(dict.fromkeys(ids))))}
@@ -164,6 +175,9 @@ class MongoBackend(StorageBackend):
     # --- writes ---
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
+        if not ops:
+            self.check_open()
+            return []
         searches: dict[int, Searches] = {}
 
         def without_searches() -> Iterator[Op]:
@@ -174,7 +188,8 @@ class MongoBackend(StorageBackend):
                     op = kind, collection, None, None, None, 0
                 yield op
 
-        return writes.apply(self, without_searches(), partial(self._commit, searches))[0]
+        with self.admin.log.timing("batch"):
+            return writes.apply(self, without_searches(), partial(self._commit, searches))[0]
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         loading.load(self, collection, documents)

@@ -1,14 +1,13 @@
-"""Claims whose filter MongoDB evaluates exactly.
+"""Claims: find_one_and_update and find_one_and_delete without a transaction.
 
-On one shard, a claim is one command. Across shards, MongoDB would make that command a transaction,
-whose cost grows with the number of workers. So a claim reads candidates, and writes by id the first
-that still matches.
+On one shard, an update is one command. Across shards, MongoDB would make that command a
+transaction, whose cost grows with the number of workers. So a claim reads candidates, and writes by
+id the first that still matches. It retries only after another write has succeeded.
 """
 
 from __future__ import annotations
 
-import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -19,9 +18,8 @@ from velocity.py.language.arguments import Sort
 from velocity.py.mongodb import edits, queries
 from velocity.py.mongodb.edits import Unsuitable
 from velocity.py.mongodb.filters import translate_filter, translate_sort
-from velocity.py.mongodb.layout import Stored, decode_record, unexpired
-from velocity.py.mongodb.single import SingleWrites
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.mongodb.single import Modified, SingleWrites
 
 CANDIDATES = 16  # read at once after another worker has won the first
 _SORTED_DIFFERENTLY = ["array", "binData", "object"]
@@ -33,33 +31,25 @@ def claim(
     """Update the first match and return it, or return None if there is no match."""
     query, sort = _exact_query(filter, order), translate_sort(order)
     edit = edits.operators(writes.rules, "-", update, ttl)
-    modified = None
     if type(filter.get("_id")) is str:
         modified = writes.modify(query, edit)
     elif sort is not None and not writes.source.definition.sharded:
         scalar = [{"$not": [edits.has_type(f"${path}", _SORTED_DIFFERENTLY)]} for path, _ in sort]
         modified = writes.modify(query, edit.guarded(scalar), sort=sort or None)
     else:
-        for id in _candidates(writes.source, filter, order):
-            edit = edits.operators(writes.rules, id, update, ttl)  # with the current time
-            if modified := writes.modify({"_id": id, "$and": [query]}, edit):
-                break
+        modified = _claim_candidate(writes, filter, query, order, update, ttl)
     if modified is not None and not modified.applied:
         raise Unsuitable
-    return None if modified is None else _document(modified.stored)
+    return None if modified is None else make_documents([decode_record(modified.stored)])[0]
 
 
 def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Document | None:
     """Delete the first match and return it, or return None if there is no match."""
-    source, query = writes.source, _exact_query(filter, order)
-    if source.definition.unique_indexes:
+    if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    for id in _candidates(source, filter, order):
-        with source.call(writes=True):
-            matching = {"_id": id, "$and": [query], **unexpired(time.time_ns())}
-            stored = source.documents.find_one_and_delete(matching)
-        if stored is not None:
-            return _document(stored)
+    while found := queries.find(writes.source, filter, order, 0, 1):
+        if writes.delete(found[0].id, found[0].stamp):
+            return make_documents(found)[0]
     return None
 
 
@@ -72,13 +62,27 @@ def _exact_query(filter: Mapping[str, Any], order: Sort) -> Stored:
     return query
 
 
-def _candidates(source: Source, filter: Mapping[str, Any], order: Sort) -> Iterator[str]:
-    """Yield the ids of the first matches, until a search finds none."""
+def _claim_candidate(
+    writes: SingleWrites,
+    filter: Mapping[str, Any],
+    query: Stored,
+    order: Sort,
+    update: Any,
+    ttl: Any,
+) -> Modified | None:
+    """A candidate that no longer matches is skipped. One that has changed but still matches may
+    have any place in the order, so the search is repeated."""
     limit = 1
-    while found := queries.find(source, filter, order, 0, limit):
-        yield from (record.id for record in found)
+    while found := queries.find(writes.source, filter, order, 0, limit):
+        for record in found:
+            edit = edits.operators(writes.rules, record.id, update, ttl)  # with the current time
+            if order:
+                edit = edit.guarded([{"$eq": ["$_v.m", record.stamp]}])
+            modified = writes.modify({"_id": record.id, "$and": [query]}, edit)
+            if modified is None:
+                continue
+            if modified.applied or modified.stored["_v"]["m"] == record.stamp:
+                return modified
+            break
         limit = CANDIDATES
-
-
-def _document(stored: Stored) -> Document:
-    return make_documents([decode_record(stored)])[0]
+    return None

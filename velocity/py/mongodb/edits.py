@@ -15,6 +15,7 @@ import bson
 
 from velocity._core.document import Document
 from velocity._core.engine import simple_update_fields
+from velocity.py.language.operators import has_operators
 from velocity.py.mongodb.layout import Stored, encode_expiry, encode_fields, encode_name
 from velocity.py.mongodb.rules import Rules, top_level
 from velocity.py.records.index_info import IndexDefinition
@@ -114,7 +115,9 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
 
 
 def operators(rules: Rules, id: str, update: Any, ttl: Any) -> Edit:
-    """Apply `$set` and `$inc` on top-level fields."""
+    """Apply `$set` and `$inc` on top-level fields, or merge such fields."""
+    if type(update) is dict and not has_operators(update):
+        update = {"$set": update}
     changes = simple_update_fields(_EMPTY, update)
     if changes is None:
         raise Unsuitable

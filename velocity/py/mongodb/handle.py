@@ -11,6 +11,7 @@ from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
 from velocity.py.api.collection import Collection, Level
+from velocity.py.api.methods import intercepted
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import claims
@@ -93,6 +94,7 @@ class MongoCollection(QueryingCollection):
             lambda: Collection._rewrite(self, document, whole, ttl),
         )
 
+    @intercepted
     def compare_and_swap(
         self,
         id: str | CASRequest,
@@ -107,7 +109,7 @@ class MongoCollection(QueryingCollection):
 
         def direct(writes: SingleWrites) -> CASResult:
             if not isinstance(id, str):
-                raise Unsuitable
+                raise Unsuitable  # the general path calls this method with a request's arguments
             swap = Swap(expected, value, expected_version, replace, self._backend.default)
             return writes.compare_and_swap(id, swap, replace, ttl)
 

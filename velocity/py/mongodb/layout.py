@@ -129,6 +129,8 @@ def decode_record(stored: Mapping[str, Any]) -> Record:
     """Decode a stored document. Raises CorruptionError if another program has written it."""
     try:
         metadata = stored["_v"]
+        if type(stored["_id"]) is not str:
+            raise TypeError("the id is not a string")
         zones = metadata.get("z") or {}
         fields = {
             decode_name(name): value

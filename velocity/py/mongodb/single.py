@@ -49,7 +49,7 @@ class SingleWrites:
     def write(self, kind: str, id: str, fields: Any, ttl: Any) -> int:
         """Apply an operation of `Backend.apply` that has no condition, and return its result."""
         if kind == "delete":
-            return self._delete(id)
+            return self.delete(id)
         if kind == "insert":
             return self._insert(id, fields, ttl).version
         if kind == "update":
@@ -57,6 +57,21 @@ class SingleWrites:
         else:
             edit = edits.replacement(self.rules, id, fields, ttl, upsert=kind == "put")
         return self._edit(id, edit, upsert=kind == "put")
+
+    def delete(self, id: str, stamp: int | None = None) -> int:
+        """Delete a live document, if it has the given stamp. Return the number of documents.
+
+        No validator rejects a deletion under an outdated definition. It can leave the keys of a new
+        unique index behind, which give way to the next document that needs them.
+        """
+        if self.rules.definition.unique_indexes:
+            raise Unsuitable
+        self.rules.plain(id, {})
+        query = {"_id": id, **unexpired(time.time_ns())}
+        if stamp is not None:
+            query["_v.m"] = stamp
+        with self.source.call(writes=True):
+            return self.source.documents.delete_one(query).deleted_count
 
     def apply_operators(self, id: str, update: Any, ttl: Any) -> int:
         return self._edit(id, edits.operators(self.rules, id, update, ttl))
@@ -133,10 +148,3 @@ class SingleWrites:
             )
         return record
 
-    def _delete(self, id: str) -> int:
-        if self.rules.definition.unique_indexes:
-            raise Unsuitable
-        self.rules.plain(id, {})
-        with self.source.call(writes=True):
-            result = self.source.documents.delete_one({"_id": id, **unexpired(time.time_ns())})
-        return result.deleted_count

@@ -51,7 +51,7 @@ class Source(NamedTuple):
             record = self.read_one(ids[0])
             return [] if record is None else [record]
         records: list[Record] = []
-        for at in range(0, len(ids) or 1, IDS_MAX):
+        for at in range(0, len(ids), IDS_MAX):
             some = ids[at : at + IDS_MAX]
             with self.call(math.inf):
                 found = self.documents.find(
