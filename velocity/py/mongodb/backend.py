@@ -22,7 +22,7 @@ from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.embedded.metadata import unpack
 from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import commit, ddl, loading, queries, transactions
+from velocity.py.mongodb import commit, ddl, holders, loading, queries, transactions
 from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin
 from velocity.py.mongodb.catalog import Catalog
 from velocity.py.mongodb.connection import Connection
@@ -45,7 +45,7 @@ class MongoBackend(StorageBackend):
     transaction repeats its searches when it commits instead.
     """
 
-    capabilities = Capabilities(change_count=False, search=False)
+    capabilities = Capabilities(change_count=False, long_batches=False, search=False)
     collection_type = MongoCollection
     admin: MongoAdmin
 
@@ -103,6 +103,11 @@ class MongoBackend(StorageBackend):
         with suppress(PermissionDeniedError):  # defaults are filled in only behind the fence
             self.definitions.settle(self.definitions.cached(entry.number))
         return entry
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        # A repeated call changes nothing, but must finish the change of a client that died.
+        self.definitions.settle(self.definitions.current(collection._number))
+        super().evolve(collection, schema)
 
     def prepare_definition(self, collection: Collection, definition: bytes) -> None:
         source, new = self.source(collection._number), indexes_of(unpack(definition))
@@ -208,6 +213,11 @@ class MongoBackend(StorageBackend):
         if any(source.definition.metadata != change.metadata for source, change in parts):
             return False
         return commit.commit(self._stages, parts, searches)
+
+    def _holders(
+        self, number: int, stored: Mapping[str, Record], batch: Sequence[Op]
+    ) -> dict[str, Record]:
+        return holders.outside(self._stages, self.source(number), stored, batch)
 
     def purge(self, now: int) -> None:
         """Do nothing, because a TTL index removes expired documents."""

@@ -437,6 +437,12 @@ class StorageBackend(Storage, Backend):
     ) -> None:
         """Called with each page that a scan fetches from the start of a range."""
 
+    def _holders(
+        self, number: int, stored: Mapping[str, Record], batch: Sequence[Op]
+    ) -> dict[str, Record]:
+        """Return the records outside a batch that hold unique values which it writes."""
+        return {}
+
     def _purge_if_due(self) -> None:
         if time.monotonic() >= self._next_purge:
             self._next_purge = time.monotonic() + PURGE_INTERVAL

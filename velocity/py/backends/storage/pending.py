@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from velocity._core.errors import SchemaError
+from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.backends.storage.primitives import CatalogEntry, Record
 from velocity.py.backends.storage.stage import Stage
 from velocity.py.embedded import evolve, indexes
@@ -54,8 +54,12 @@ def with_violations(entry: CatalogEntry, records: Sequence[Record]) -> bytes | N
     if not records:
         return None
     metadata, violated = metadata_of(entry), False
-    for pending in metadata.get(PENDING, {}).values():
+    for token, pending in list(metadata.get(PENDING, {}).items()):
         if pending["violation"] is None:
-            pending["violation"] = violation(entry.name, pending["definition"], records)
+            try:
+                pending["violation"] = violation(entry.name, pending["definition"], records)
+            except UniqueError:  # its owner starts again, and finds the duplicate
+                del metadata[PENDING][token]
+                violated = True
             violated = violated or pending["violation"] is not None
     return pack(metadata) if violated else None

@@ -14,7 +14,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import CollectionBase, validated_fields
-from velocity._core.errors import SchemaError, UnavailableError
+from velocity._core.errors import SchemaError, UnavailableError, UniqueError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.backends.storage.pending import definition_of, with_violations
@@ -48,9 +48,9 @@ def apply(
                 break
             try:
                 with backend.write_lock() if attempt else nullcontext():
-                    results, changes = _evaluate(backend, stage, batch)
-                    if commit(changes):
-                        return results, changes
+                    evaluated = _evaluate(backend, stage, batch)
+                    if evaluated is not None and commit(evaluated[1]):
+                        return evaluated
             finally:
                 backend.invalidate_scans()
     raise UnavailableError(
@@ -79,8 +79,11 @@ def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[O
 
 def _evaluate(
     backend: StorageBackend, stage: Stage, batch: list[Op]
-) -> tuple[list[int], list[Change]]:
-    """Apply a batch in the stage. Raises what the embedded engine would."""
+) -> tuple[list[int], list[Change]] | None:
+    """Apply a batch in the stage. Raises what the embedded engine would.
+
+    Return None if a unique value has moved between two records while they were read.
+    """
     touched: dict[int, tuple[Collection, dict[str, None]]] = {}
     for kind, collection, id, *_ in batch:
         _, ids = touched.setdefault(collection._number, (collection, {}))
@@ -89,11 +92,15 @@ def _evaluate(
     parts = {}
     for number, (collection, ids) in touched.items():
         entry = backend.entry_of(collection)
-        parts[number] = _Part(entry, list(ids), records_by_id(backend, number, list(ids)))
+        stored = records_by_id(backend, number, list(ids))
+        parts[number] = _Part(entry, list(ids), stored | backend._holders(number, stored, batch))
     now = time.time_ns()
-    with fixed_time(now - 1):
-        for part in parts.values():
-            part.load(stage, now)
+    try:
+        with fixed_time(now - 1):
+            for part in parts.values():
+                part.load(stage, now)
+    except UniqueError:
+        return None
     with fixed_time(now):
         results = stage.engine.apply(parts[op[1]._number].staged_op(op) for op in batch)
         changes = [part.change() for part in parts.values()]
