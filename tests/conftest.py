@@ -123,6 +123,7 @@ ABOVE_THE_CORE = re.compile(
     r"tests/(cli|colonyos|docs|examples|language|simulation|unit/(?!core/)\w+)/"
 )
 CONFORMANCE = Path(__file__).with_name("conformance")
+COLONYOS = CONFORMANCE.with_name("colonyos")
 IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )
@@ -175,7 +176,7 @@ def runs_on(item, backend):
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
-    applies = backend.has_engine or CONFORMANCE in item.path.parents
+    applies = backend.has_engine or not {CONFORMANCE, COLONYOS}.isdisjoint(item.path.parents)
     return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
 
 

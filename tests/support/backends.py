@@ -35,6 +35,7 @@ CAPABILITIES = {
     "backup": "backups",
     "change_count": "Collection.change_count",
     "explain": "explain()",
+    "long_batches": "batches without a time limit",
     "queries_in_transactions": "scans and queries in transactions",
     "search": "full-text search",
     "unique_indexes": "unique indexes",
