@@ -47,6 +47,7 @@ from velocity.py.api.bulk import (
 )
 from velocity.py.api.distinct import distinct
 from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.api.outcomes import finishing
 from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded import columns
 from velocity.py.embedded.indexes import IndexFields, index_definition
@@ -564,6 +565,9 @@ class Collection(MutableMapping[str, Any]):
                 self.insert(id, {} if default is None else default)
             except DuplicateKeyError:
                 continue  # a concurrent insert wins
+            with finishing("The document was inserted"):
+                if (document := self.get(id)) is not None:
+                    break
         return document
 
     @intercepted

@@ -32,6 +32,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
 from velocity.py.api.tracing import Tracer
@@ -214,8 +215,9 @@ class VelocityDB:
         backend, shard = self._backend, flag_setting("shard", shard)
         create = backend.create_collection if shard else backend.create_unsharded_collection
         if create(name, requested, level):
-            self._refresh_handle(name)
-            return self.collection(name)
+            with finishing("The collection was created"):
+                self._refresh_handle(name)
+                return self.collection(name)
         if not if_not_exists:
             raise DuplicateKeyError(
                 f"collection {name!r} already exists. Pass if_not_exists=True to reuse it"

@@ -15,6 +15,7 @@ from velocity._core.engine import simple_update_fields
 from velocity._core.errors import ConflictError, DuplicateKeyError, UniqueError
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.backend import Op
+from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import new_document
@@ -157,10 +158,11 @@ def as_written(op: Op, version: int) -> Document:
     """The document that a write has stored, even if it has been changed or deleted since."""
     _, collection, id, *_ = op
     assert id is not None
-    document = collection.get(id)
-    if document is not None and document.version == version:
-        return document
-    return Document(id, collection._backend.validate(op))._as_version(version)
+    with finishing("The document was written"):
+        document = collection.get(id)
+        if document is not None and document.version == version:
+            return document
+        return Document(id, collection._backend.validate(op))._as_version(version)
 
 
 def _write_matches(
