@@ -82,8 +82,10 @@ from velocity.py.config.access import Grant
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import TLSConfig
+from velocity.py.copying.copy import copy
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.operation import BatchOperation
@@ -124,6 +126,8 @@ __all__ = [
     "ConflictError",
     "Consistency",
     "ConsistencyError",
+    "CopyProgress",
+    "CopyReport",
     "CorruptionError",
     "DatabaseClosedError",
     "DatabaseLockedError",
@@ -163,6 +167,7 @@ __all__ = [
     "VerifyReport",
     "Watch",
     "connect",
+    "copy",
     "open",
     "repair",
     "restore",

@@ -24,7 +24,7 @@ COMMANDS = {
     for parser in (command, *command.visible_commands.values())
 }
 EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
-LOCAL_EXAMPLES = [e for e in EXAMPLES if "--connect" not in e and "velocity serve" not in e]
+LOCAL_EXAMPLES = [e for e in EXAMPLES if not re.search("--connect|velocity serve|://", e)]
 
 UNUSED_WITH_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
 FOR_COMPATIBILITY = {

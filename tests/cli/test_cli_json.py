@@ -27,6 +27,7 @@ PRINTING = {
     "backup": (["backup", "DIR/b.vdb"], {"documents": 3}),
     "restore": (["restore", "-d", "DIR/new", "DIR/saved.vdb"], {"documents": 3}),
     "repair": (["repair", "DIR/data", "DIR/new"], {"ok": True, "documents": 3, "lost": []}),
+    "copy": (["copy", "DIR/data", "DIR/new"], {"collections": ["users"], "documents": 3}),
     "import": (["import", "DIR/lines"], {"documents": 1, "dry_run": False, "notes": []}),
     "token": (["token", "read-only"], {}),
     "bench": (["bench", "--documents", "50"], {}),

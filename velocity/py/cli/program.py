@@ -34,7 +34,7 @@ from velocity.py.cli.common.settings import warn_of_unread_variables
 from velocity.py.cli.data import collections, documents, queries
 from velocity.py.cli.serving import serve, token
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
-from velocity.py.cli.transfer import exporting, importing
+from velocity.py.cli.transfer import copying, exporting, importing
 
 EXIT_PROBLEM = 1
 # Advice in the library's error messages, and its equivalent on the command line.
@@ -45,6 +45,8 @@ CLI_ADVICE = {
     ),
     "tls=TLSConfig(...)": "--tls-ca, --tls-cert and --tls-key",
     "insecure=True": "--insecure",
+    "overwrite=True": "--overwrite",
+    "consistency='strong', or leave": "--consistency strong, or leave",
     "open it with cluster=ClusterConfig(...)": "connect to the node with --connect",
 }
 EPILOG = """\
@@ -71,8 +73,8 @@ def make_parser() -> Parser:
     )
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (
-        maintenance, collections, documents, queries, backup, importing, exporting, serve, bench,
-        demo, cluster, simulate, top, token,
+        maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
+        bench, demo, cluster, simulate, top, token,
     ):  # fmt: skip
         module.add_commands(commands)
     completion.add_commands(commands, parser)

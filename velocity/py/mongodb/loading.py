@@ -6,9 +6,11 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+import bson
 from pymongo import DeleteOne, ReplaceOne
 
 from velocity._core.document import Document
+from velocity._core.errors import SchemaError
 from velocity.py.api.collection import Collection
 from velocity.py.backends.storage import loading
 from velocity.py.backends.storage.pending import PENDING
@@ -22,6 +24,18 @@ if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
 TRANSACTION_MAX = 1000  # documents
+STORED_MAX = 16 << 20  # bytes of BSON
+SAFE_SIZE = 256 << 10  # bytes in our encoding, which can be many times as compact
+
+
+def check_size(document: Document) -> None:
+    """Raise SchemaError if a document is too large for MongoDB."""
+    [record] = loading.last_records([document])
+    if (size := len(bson.encode(encode_record(record, 1)))) > STORED_MAX:
+        raise SchemaError(
+            f"document {document.id!r:.80} must take at most {STORED_MAX} bytes in MongoDB, "
+            f"got {size}"
+        )
 
 
 def load(backend: MongoBackend, collection: Collection, documents: Sequence[Document]) -> None:

@@ -91,6 +91,11 @@ def connect_to(options: argparse.Namespace) -> VelocityDB:
         raise InputError("no address given. Use --connect HOST:PORT")
     if options.data_dir is not None:
         raise InputError("--connect and --data-dir cannot be used together")
+    return connect_with(address, options, CONNECT_TIMEOUT)
+
+
+def connect_with(address: str, options: argparse.Namespace, timeout: float) -> VelocityDB:
+    """Connect with the credentials in the options. `timeout` is the default of --timeout."""
     if "://" not in address and "@" in address and not address.startswith(UNIX):
         raise InputError(
             "an address with credentials must be a URL, such as mongodb://user:password@host/db"
@@ -100,7 +105,7 @@ def connect_to(options: argparse.Namespace) -> VelocityDB:
     return connect(
         address,
         tls=tls_of(options),
-        timeout=CONNECT_TIMEOUT if options.timeout is None else options.timeout,
+        timeout=timeout if options.timeout is None else options.timeout,
         token=None if ignores_token else token_of(options),
     )
 

@@ -9,7 +9,7 @@ from velocity.py.runtime.aliases import ALIASES
 
 GROUPS = {
     "Data": ("get", "put", "delete", "scan", "find", "count", "aggregate", "collections", "drop"),
-    "Import and export": ("import", "export"),
+    "Import and export": ("import", "export", "copy"),
     "Administration": (
         "status", "stats", "top", "compact", "verify", "backup", "restore", "repair",
     ),

@@ -1,0 +1,203 @@
+"""The command copy."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from typing import Any
+
+from velocity._core.errors import ConflictError, DatabaseLockedError
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.arguments import one_of
+from velocity.py.cli.common.console import Progress, print_notice
+from velocity.py.cli.common.database import MONGODB, check_exists, connect_with, through_owner
+from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.numbers import counted
+from velocity.py.cli.common.options import TOKEN_VARIABLE, add_command, add_json, add_tls, token_of
+from velocity.py.copying import endpoints
+from velocity.py.copying.copy import copy
+from velocity.py.records.copying import CopyProgress
+from velocity.py.records.enums import Consistency
+
+LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
+
+_TLS = "tls_ca", "tls_cert", "tls_key"
+_PLACES = "data directory, HOST:PORT, unix:PATH or URL"
+
+
+def add_commands(commands: Any) -> None:
+    parser = add_command(
+        commands,
+        "copy",
+        run_copy,
+        "copy a database to a directory, a server, a cluster or MongoDB",
+        ["copy shop shop-copy", "copy shop mongodb://127.0.0.1/shop --unsharded jobs --follow"],
+        "Keeps schemas, indexes, versions, times and expiry, and verifies the result. To resume an "
+        "interrupted copy, run the same command again. To move a live database, use --follow: once "
+        "the copy has caught up, stop the writers, press Ctrl-C, and wait for exit code 0.",
+    )
+    add = parser.add_argument
+    add("source", metavar="FROM", help=f"database to read: {_PLACES}")
+    add("target", metavar="TO", help=f"database to write: {_PLACES}")
+    names = {"action": "append", "metavar": "NAME"}
+    add("-c", "--collection", help="copy only this collection (repeatable)", **names)
+    add("--unsharded", help="keep this collection on one shard of MongoDB (repeatable)", **names)
+    add(
+        "--consistency",
+        metavar="LEVEL",
+        help="consistency level of the copied collections (unchanged by default)",
+        **one_of([level.value for level in Consistency]),
+    )
+    add("--overwrite", action="store_true", help="replace existing collections of the same names")
+    add("--follow", action="store_true", help="keep applying changes until Ctrl-C or SIGTERM")
+    _add_connection(parser.add_argument_group("connection"))
+    add_json(parser)
+
+
+def _add_connection(group: Any) -> None:
+    group.add_argument(
+        "--timeout",
+        type=float,
+        metavar="SECONDS",
+        help=f"time to wait for a server to respond ({endpoints.TIMEOUT:g} by default)",
+    )
+    tls = "CA certificate", "client certificate", "private key"
+    add_tls(group, *(f"{each} for VelocityDB servers" for each in tls))
+    group.add_argument(
+        "--token-file",
+        metavar="FILE",
+        help=f"file that contains the access token (${TOKEN_VARIABLE} is used by default)",
+    )
+    for name in (*_TLS, "token_file"):
+        flag = name.replace("_", "-")
+        group.add_argument(f"--to-{flag}", metavar="FILE", help=f"replace --{flag} for the target")
+
+
+def run_copy(options: argparse.Namespace) -> int:
+    places = [os.path.expanduser(each) for each in (options.source, options.target)]
+    endpoints.check_distinct_paths(*places)
+    with ExitStack() as stack:
+        source = stack.enter_context(_open("source", places[0], options))
+        target = stack.enter_context(_open("target", places[1], _for_target(options)))
+        stack.enter_context(_printing_warnings())
+        try:
+            report = copy(
+                source,
+                target,
+                collections=options.collection,
+                unsharded=options.unsharded or (),
+                consistency=options.consistency,
+                overwrite=options.overwrite,
+                follow=options.follow,
+                stop=stack.enter_context(_stop_on_signals()) if options.follow else None,
+                progress=stack.enter_context(closing(_Display())).show,
+            )
+        except ConflictError as error:
+            print_notice(f"velocity copy: {error}".replace("follow=True", "--follow"))
+            return 1
+    collections = counted(len(report.collections), "collections")
+    print_result(
+        options,
+        vars(report),
+        f"copied and verified {collections}: {counted(report.documents, 'documents')}, "
+        f"{counted(report.written, 'writes')}",
+    )
+    return 0
+
+
+def _for_target(options: argparse.Namespace) -> argparse.Namespace:
+    given = vars(options)
+    own = {name: given[f"to_{name}"] or given[name] for name in (*_TLS, "token_file")}
+    return argparse.Namespace(**given | own)
+
+
+def _open(role: str, place: str, options: argparse.Namespace) -> Any:
+    if endpoints.is_address(place):
+        if place.lower().startswith(MONGODB):  # its credentials are in the URL
+            options = argparse.Namespace(**vars(options) | dict.fromkeys([*_TLS, "token_file"]))
+        return connect_with(place, options, endpoints.TIMEOUT)
+    if role == "source":
+        check_exists(place)
+    try:
+        return endpoints.opened(role, place)
+    except DatabaseLockedError:
+        db: VelocityDB | None = through_owner(place, token_of(options))
+        if db is None:
+            raise
+        return db
+
+
+@contextmanager
+def _stop_on_signals() -> Iterator[threading.Event]:
+    """The first SIGINT or SIGTERM sets the event, and a second one aborts the command."""
+    stop = threading.Event()
+    is_main = threading.current_thread() is threading.main_thread()
+    signals = (signal.SIGINT, signal.SIGTERM) if is_main else ()
+
+    def handle(number: int, frame: object) -> None:
+        if stop.is_set():
+            raise SystemExit(128 + number)
+        stop.set()
+        os.write(2, b"\nfinishing the copy. A second Ctrl-C or SIGTERM leaves it unfinished\n")
+
+    previous = {each: signal.signal(each, handle) for each in signals}
+    try:
+        yield stop
+    finally:
+        for each, handler in previous.items():
+            signal.signal(each, handler)
+
+
+@contextmanager
+def _printing_warnings() -> Iterator[None]:
+    class Printer(logging.Handler):
+        def emit(self, record: logging.LogRecord) -> None:
+            text = record.getMessage().replace("consistency='strong'", "--consistency strong")
+            print_notice(f"velocity copy: warning: {text}")
+
+    logger, printer = logging.getLogger("velocity"), Printer(logging.WARNING)
+    logger.addHandler(printer)
+    try:
+        yield
+    finally:
+        logger.removeHandler(printer)
+
+
+class _Display:
+    """Shows a progress bar for each phase on a terminal, and otherwise a line now and then."""
+
+    def __init__(self) -> None:
+        self._label, self._count = "", 0
+        self._bar: Progress | None = None
+        self._is_ready = False
+        self._line_due = 0.0
+
+    def close(self) -> None:
+        if self._bar is not None:
+            self._bar.end(self._count)
+
+    def show(self, state: CopyProgress) -> None:
+        label = f"{state.phase} {state.collection or 'changes'}"
+        if self._bar is None or label != self._label:
+            self.close()
+            self._line_due = 0.0
+            self._label, self._bar = label, Progress(label, state.total)
+        is_news = state.collection is not None or state.documents not in (0, self._count)
+        if is_news and time.monotonic() >= self._line_due and not sys.stderr.isatty():
+            self._line_due = time.monotonic() + LINE_INTERVAL
+            total = "" if state.total is None else f" of {state.total:,}"
+            print_notice(f"{label}: {state.documents:,}{total}")
+        self._count = state.documents
+        self._bar.show(state.documents)
+        if state.phase != "following":
+            self._is_ready = False
+        elif state.caught_up and not self._is_ready:
+            self._is_ready = True
+            print_notice("caught up. To cut over, stop the writers, then press Ctrl-C")

@@ -1,0 +1,1 @@
+"""Copies one database to another: `velocity.copy` and `velocity copy`."""

@@ -1,0 +1,146 @@
+"""The reasons to reject a copy. Nothing here writes."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Mapping
+
+from velocity._core.errors import ConfigError, NotFoundError, SchemaError
+from velocity._core.suggestions import did_you_mean
+from velocity.py.api.backend import Backend
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.registry import is_mongodb
+from velocity.py.copying.comparison import Comparison, pairs
+from velocity.py.copying.definitions import Definition
+from velocity.py.copying.endpoints import cluster_id, is_node_directory, location, same_database
+from velocity.py.copying.marker import MARKER
+from velocity.py.copying.options import Options
+from velocity.py.records.enums import Consistency
+
+logger = logging.getLogger("velocity")
+
+_EXCLUDE = "or leave the collection out of the copy"
+_OVERWRITE = "Drop it there, leave it out of the copy, or pass overwrite=True to replace it"
+
+
+def check_databases(source: VelocityDB, target: VelocityDB, options: Options) -> None:
+    if location(source) == location(target) or _share_a_catalog(source, target):
+        raise same_database()
+    if is_node_directory(source):
+        raise ConfigError(
+            "the source is the directory of a cluster node, which may lack recent writes. Copy "
+            "from the address of a running node"
+        )
+    if MARKER in source:
+        raise ConfigError(
+            "the source is the target of an unfinished copy. Finish that copy, or drop the "
+            f"source's collection {MARKER!r} to accept its data as it is"
+        )
+    if not target.capabilities.writable:
+        raise ConfigError("the target must be writable, got a read-only database")
+    if type(target._backend).load is Backend.load:
+        raise ConfigError("the target's backend cannot store versions and times: it lacks `load`")
+    if options.follow and not (source.capabilities.watch and target.capabilities.watch):
+        raise ConfigError("following requires change streams in the source and in the target")
+
+
+def _share_a_catalog(source: VelocityDB, target: VelocityDB) -> bool:
+    """A MongoDB server may have many names, but the numbers of its collections are random."""
+    if not is_mongodb(source._backend) or not is_mongodb(target._backend):
+        return False
+    common = sorted(set(source) & set(target))
+    return bool(common) and source._handle(common[0])._number == target._handle(common[0])._number
+
+
+def check_names(names: list[str], unfinished: list[str], options: Options) -> None:
+    """Reject unknown names. One that was dropped since an earlier run is in `unfinished`."""
+    for name in sorted({*(options.collections or ()), *options.unsharded} - {*names, *unfinished}):
+        hint = did_you_mean(name, names)
+        raise NotFoundError(f"collection {name!r} does not exist in the source{hint}")
+    for name in sorted(options.unsharded):
+        if not options.selects(name):
+            raise ConfigError(f"unsharded collection {name!r} must be among the copied collections")
+
+
+def keeps_modified(target: VelocityDB, definition: Definition) -> bool:
+    """In an eventual collection, the modification time is each node's clock for last write wins."""
+    return definition.level is not Consistency.EVENTUAL or not cluster_id(target)
+
+
+def check_definition(target: VelocityDB, name: str, definition: Definition) -> None:
+    """Reject a collection whose schema or indexes the target cannot hold."""
+    searched = [field.name for field in definition.schema or () if field.fulltext]
+    if searched and not target.capabilities.search:
+        raise ConfigError(
+            f"collection {name!r} has a full-text index on {', '.join(map(repr, searched))}, and "
+            "the target does not support full-text search. Remove fulltext=True from the source's "
+            f"schema with evolve(), {_EXCLUDE}"
+        )
+    if definition.has_unique and not keeps_modified(target, definition):
+        raise ConfigError(
+            f"collection {name!r} has a unique index, which an eventual collection of a cluster "
+            f"cannot have. Pass consistency='strong', {_EXCLUDE}"
+        )
+    if definition.has_unique and not (target.capabilities.unique_indexes or cluster_id(target)):
+        raise ConfigError(
+            f"collection {name!r} has a unique index, and the target does not support unique "
+            f"indexes. Drop the index in the source, {_EXCLUDE}"
+        )
+
+
+def check_documents(source: Collection, target: VelocityDB) -> None:
+    """Reject a document that is too large for MongoDB, whose encoding is less compact."""
+    if is_mongodb(target._backend) and not is_mongodb(source._backend):
+        from velocity.py.mongodb.loading import SAFE_SIZE, check_size  # imports pymongo
+
+        for document in source.scan():
+            if sys.getsizeof(document) > SAFE_SIZE:
+                try:
+                    check_size(document)
+                except SchemaError as error:
+                    raise ConfigError(
+                        f"collection {source.name!r}: {error}. Split the document, {_EXCLUDE}"
+                    ) from None
+
+
+def check_vacant(
+    source: Collection, target: VelocityDB, definition: Definition, unfinished: Mapping[str, str]
+) -> None:
+    """Reject an existing collection of the target, unless a copy would lose nothing of it."""
+    name, existing = source.name, target._handle(source.name)
+    if name in unfinished:
+        raise ConfigError(
+            f"collection {name!r} of the target is an unfinished copy from {unfinished[name]}. "
+            "Resume with that source, or pass overwrite=True to replace it"
+        )
+    found = Definition.of(existing)
+    if next(existing.scan(limit=1), None) is not None:
+        comparison = Comparison(keeps_modified(target, found))
+        if comparison.differences(pairs(source, existing)):
+            raise ConfigError(
+                f"collection {name!r} of the target has other documents than the source, and no "
+                f"copy to it is unfinished. {_OVERWRITE}"
+            )
+    has_rules = found.schema is not None or found.indexes
+    if found.level is not definition.level or (has_rules and not found.has_rules_of(definition)):
+        raise ConfigError(
+            f"collection {name!r} of the target has a different schema, indexes or consistency "
+            f"level. {_OVERWRITE}"
+        )
+
+
+def warn_of_level(target: VelocityDB, name: str, definition: Definition) -> None:
+    if not keeps_modified(target, definition):
+        logger.warning(
+            "collection %r has consistency level 'eventual', so the cluster assigns new "
+            "modification times to its documents",
+            name,
+        )
+    elif definition.level is Consistency.LOCAL and cluster_id(target):
+        logger.warning(
+            "collection %r has consistency level 'local', so it is copied to one node only. To "
+            "replicate it, copy with consistency='strong'",
+            name,
+        )

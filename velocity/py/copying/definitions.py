@@ -1,0 +1,76 @@
+"""Definition: everything about a collection except its documents."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from velocity._core.errors import SchemaError, UniqueError
+from velocity.py.api.collection import Collection
+from velocity.py.copying.options import Options
+from velocity.py.embedded.evolve import first_metadata
+from velocity.py.embedded.metadata import pack
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexInfo
+from velocity.py.schema.definition import Schema
+
+
+class Index(NamedTuple):
+    name: str
+    fields: tuple[str, ...]
+    unique: bool
+    where: bytes  # encoded, to compare exactly
+
+
+class Definition(NamedTuple):
+    level: Consistency
+    sharded: bool
+    schema: Schema | None
+    indexes: dict[Index, IndexInfo]  # without those that the schema implies
+
+    @classmethod
+    def of(cls, collection: Collection) -> Definition:
+        schema = collection.schema
+        implied = {index["name"] for index in first_metadata(schema).get("indexes", ())}
+        indexes = {
+            Index(each.name, tuple(each.fields), each.unique, pack({"where": each.where})): each
+            for each in collection.indexes
+            if each.name not in implied
+        }
+        return cls(collection.consistency, collection._sharded, schema, indexes)
+
+    @classmethod
+    def for_copy(cls, source: Collection, options: Options) -> Definition:
+        """Return the definition that the copy of a collection must have."""
+        own = cls.of(source)
+        sharded = own.sharded and source.name not in options.unsharded
+        return own._replace(level=options.consistency or own.level, sharded=sharded)
+
+    @property
+    def has_unique(self) -> bool:
+        return any(each.unique for each in self.schema or ()) or any(
+            each.unique for each in self.indexes
+        )
+
+    def has_rules_of(self, other: Definition) -> bool:
+        """Whether both have the same schema and indexes."""
+        return self.schema == other.schema and self.indexes.keys() == other.indexes.keys()
+
+
+def redefine(target: Collection, wanted: Definition) -> None:
+    """Change a collection's schema and indexes.
+
+    Raises SchemaError or UniqueError if its documents violate them. In that case it is left
+    without the obsolete ones, so that it accepts all documents of the source.
+    """
+    current = Definition.of(target)
+    for index in current.indexes.keys() - wanted.indexes.keys():
+        target.drop_index(index.name)
+    if current.schema != wanted.schema:
+        try:
+            target.evolve(wanted.schema)
+        except (SchemaError, UniqueError):
+            target.evolve(None)
+            raise
+    for index, info in wanted.indexes.items():
+        if index not in current.indexes:
+            target.create_index(list(info.fields), info.unique, info.where, info.name)

@@ -1,0 +1,91 @@
+"""Opens the two databases of a copy, and identifies them."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.api.connect import connect
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.open import open
+from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.client.remote import RemoteBackend
+from velocity.py.shared.owner import SOCKET
+from velocity.py.wire.addresses import UNIX
+
+TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
+
+# A URL, also a mistyped one, anything with credentials, or HOST:PORT.
+_ADDRESS = re.compile(r"unix:|[\w+.-]*:/|[^/]*:.*@|[^/]*:\d+$")
+
+
+def is_address(place: object) -> bool:
+    """Whether a source or target is an address or URL, and not the path of a directory."""
+    return isinstance(place, str) and bool(_ADDRESS.match(place)) and not os.path.isdir(place)
+
+
+def same_database() -> ConfigError:
+    return ConfigError("the source and the target must be different databases, got the same one")
+
+
+def check_distinct_paths(source: Any, target: Any) -> None:
+    """Reject one directory as both ends, which could not even be opened twice."""
+    paths = [
+        os.path.realpath(each)
+        for each in (source, target)
+        if isinstance(each, (str, os.PathLike)) and not is_address(each)
+    ]
+    if len(set(paths)) < len(paths):
+        raise same_database()
+
+
+def opened(role: str, place: Any) -> AbstractContextManager[VelocityDB]:
+    """Open the source or the target. A database that is already open is left open."""
+    if isinstance(place, VelocityDB):
+        return nullcontext(place)
+    if is_address(place):
+        return connect(place, timeout=TIMEOUT)
+    if not isinstance(place, (str, os.PathLike)):
+        kind = type(place).__name__
+        raise ConfigError(f"{role} must be a database, a path or an address, got {kind}")
+    return open(place, storage_mode="persistent", read_only=role == "source")
+
+
+def cluster_id(db: VelocityDB) -> str | None:
+    """Return the id of the database's cluster, or None if it is not part of one."""
+    backend: Any = db._backend
+    if isinstance(backend, RemoteBackend):
+        known = backend.pool._cluster.known
+        return known and known.cluster or None
+    return None if db.config.cluster is None else str(backend.node.replica.members.cluster)
+
+
+def location(db: VelocityDB) -> str:
+    """Return a name that identifies a database across restarts. It has no credentials."""
+    backend = db._backend
+    if cluster := cluster_id(db):
+        return f"cluster {cluster}"
+    if isinstance(backend, EmbeddedBackend):
+        directory = backend.config.data_dir
+        memory = f"memory {os.getpid()}:{id(backend.engine):x}"
+        return os.path.realpath(directory) if directory else memory
+    if isinstance(backend, RemoteBackend):
+        return ",".join(sorted(_place(address.text) for address in backend.pool.addresses))
+    return str(backend).removesuffix(", open").strip("'")
+
+
+def _place(address: str) -> str:
+    """The socket in a shared directory stands for that directory."""
+    directory, name = os.path.split(address.removeprefix(UNIX))
+    return os.path.realpath(directory) if name == SOCKET else address
+
+
+def is_node_directory(db: VelocityDB) -> bool:
+    """Whether the database is a cluster node's directory that was opened without `cluster`."""
+    backend = db._backend
+    if not isinstance(backend, EmbeddedBackend) or backend.config.cluster is not None:
+        return False
+    return len(backend.admin.engines()) > 1

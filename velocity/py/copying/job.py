@@ -1,0 +1,219 @@
+"""Job: one run of a copy. It keeps a Mirror for each selected collection of the source."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from velocity._core.errors import ConflictError, NotFoundError, UnavailableError
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.registry import is_mongodb
+from velocity.py.copying import checks
+from velocity.py.copying.comparison import Comparison
+from velocity.py.copying.definitions import Definition
+from velocity.py.copying.endpoints import TIMEOUT, location, same_database
+from velocity.py.copying.marker import MARKER, Marker
+from velocity.py.copying.mirror import Mirror
+from velocity.py.copying.options import Options
+from velocity.py.records.copying import CopyProgress, CopyReport
+
+logger = logging.getLogger("velocity")
+
+T = TypeVar("T")
+
+THREADS = 8
+RETRY_PAUSES = 0.5, 1.0, 2.0, 4.0  # seconds; each attempt also waits for the database's timeout
+
+
+def retried(work: Callable[[], T]) -> T:
+    """Run a step that can be repeated, and outlast a failover or a restart."""
+    for pause in RETRY_PAUSES:
+        try:
+            return work()
+        except UnavailableError as error:
+            logger.warning("retrying a step of the copy: %s", error)
+            time.sleep(pause)
+    return work()
+
+
+def not_verified(name: str, differences: str, follow: bool) -> ConflictError:
+    remedy = "" if follow else ", or pass follow=True"
+    return ConflictError(
+        f"verification of collection {name!r} failed: {differences}. The copy is unfinished. Stop "
+        f"all writes to both databases and run it again{remedy}"
+    )
+
+
+class Job:
+    def __init__(self, source: VelocityDB, target: VelocityDB, options: Options) -> None:
+        checks.check_databases(source, target, options)
+        self.source, self.target, self.options = source, target, options
+        self.marker = Marker(target, location(source))
+        self.mirrors: dict[str, Mirror] = {}
+        self._written = 0  # by discarded mirrors
+        self._total: tuple[Mirror, int] | None = None
+        unfinished = self.marker.sources()
+        self._owned = {
+            name
+            for name, origin in unfinished.items()
+            if origin == self.marker.source and options.selects(name)
+        }
+        self.refresh_source()
+        checks.check_names(source.list_collections(), sorted(self._owned), options)
+        self.pool = ThreadPoolExecutor(THREADS, "velocity-copy")
+
+    def __enter__(self) -> Job:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        for mirror in self.mirrors.values():
+            mirror.close()
+        self.pool.shutdown(cancel_futures=True)
+
+    def refresh_source(self) -> None:
+        """Make a read-only source see all that its owner has written."""
+        if not self.source.capabilities.writable:
+            self.source.refresh(TIMEOUT)
+
+    # --- the set of collections ---
+
+    def update_catalog(self) -> bool:
+        """Follow collections that were created, dropped or redefined. Return whether any were."""
+        self.marker.check()
+        handles = self._selected()
+        wanted = {name: Definition.for_copy(each, self.options) for name, each in handles.items()}
+        changed = [name for name in handles if not self._is_current(handles[name], wanted[name])]
+        dropped = sorted(self._owned - handles.keys())
+        for name in changed:
+            checks.check_definition(self.target, name, wanted[name])
+        if new := [name for name in changed if name not in self.mirrors]:
+            self._claim({name: handles[name] for name in new}, wanted)
+        for name in dropped:
+            self.discard(name)
+            with suppress(NotFoundError):
+                self.target.drop_collection(name)
+            self.marker.release(name)
+            self._owned.remove(name)
+        for name in changed:
+            self._mirror(handles[name], wanted[name])
+        return bool(changed or dropped)
+
+    def discard(self, name: str) -> None:
+        """Forget what is known of a collection. The next `update_catalog` starts it again."""
+        if mirror := self.mirrors.pop(name, None):
+            self._written += mirror.written
+            mirror.close()
+
+    def _selected(self) -> dict[str, Collection]:
+        names = (name for name in self.source if name != MARKER and self.options.selects(name))
+        return {name: self.source._handle(name) for name in names}
+
+    def _is_current(self, source: Collection, wanted: Definition) -> bool:
+        mirror = self.mirrors.get(source.name)
+        if mirror is None or mirror.source._number != source._number:
+            return False
+        return mirror.definition.has_rules_of(wanted)
+
+    def _claim(self, sources: dict[str, Collection], wanted: dict[str, Definition]) -> None:
+        """Check that the collections can be copied, and only then record them in the target."""
+        unfinished, existing = self.marker.sources(), self.target.list_collections()
+        for name, source in sources.items():
+            if name in existing and name not in self._owned and not self.options.overwrite:
+                checks.check_vacant(source, self.target, wanted[name], unfinished)
+        for name, source in sources.items():
+            checks.check_documents(source, self.target)
+            checks.warn_of_level(self.target, name, wanted[name])
+        self.marker.claim(list(sources))
+        if MARKER in self.source:  # two addresses of one server cannot be recognized earlier
+            self.marker.remove()
+            raise same_database()
+        self._owned.update(sources)
+
+    def _mirror(self, source: Collection, wanted: Definition) -> None:
+        name = source.name
+        mirror = self.mirrors.get(name)
+        if mirror is None or mirror.source._number != source._number:
+            self.discard(name)
+            comparison = Comparison(checks.keeps_modified(self.target, wanted))
+            target = self._created(name, wanted)
+            mirror = Mirror(source, target, wanted, comparison, self.options.follow)
+            self.mirrors[name] = mirror
+        mirror.definition, mirror.is_defined = wanted, False
+        mirror.define()
+
+    def _created(self, name: str, wanted: Definition) -> Collection:
+        """Return the target's collection. Its level and sharding change only by replacing it."""
+        if name in self.target:
+            existing = self.target._handle(name)
+            is_spread = existing._sharded and self.marker.can_shard
+            if existing.consistency is wanted.level and (wanted.sharded or not is_spread):
+                return existing
+            self.target.drop_collection(name)
+        self.target.create_collection(
+            name, wanted.schema, consistency=wanted.level, shard=wanted.sharded
+        )
+        return self.target._handle(name)
+
+    # --- copying ---
+
+    def step(self, mirror: Mirror, work: Callable[[], T]) -> T:
+        """Run one step of a mirror's pass, and report it."""
+        phase = mirror.phase
+        assert phase is not None
+        if not is_mongodb(self.source._backend) and (not self._total or self._total[0] != mirror):
+            self._total = mirror, retried(mirror.source.count)
+        result = retried(work)
+        total = self._total and self._total[1]
+        self.options.progress(CopyProgress(phase, mirror.source.name, mirror.documents, total))
+        return result
+
+    def copy_once(self) -> None:
+        """Copy all collections, and only then verify them.
+
+        No document has then changed between its two reads, so the copy is the state that the
+        source had between the two phases.
+        """
+        retried(self.update_catalog)
+        for mirror in self.mirrors.values():
+            self._copy(mirror)
+            if not mirror.is_defined:
+                if error := retried(mirror.define):
+                    raise not_verified(mirror.source.name, str(error), follow=False)
+                mirror.start_pass("copying")  # evolve may have rewritten documents
+                self._copy(mirror)
+        for name, mirror in self.mirrors.items():
+            mirror.start_pass("verifying")
+            while mirror.phase:
+                if differences := self.step(mirror, mirror.verify_step):
+                    raise not_verified(name, differences, follow=False)
+
+    def _copy(self, mirror: Mirror) -> None:
+        while mirror.phase:
+            self.step(mirror, partial(mirror.step, self.pool))
+            retried(self.marker.check)
+        retried(mirror.write_changed)
+
+    def finish(self) -> CopyReport:
+        """Verify the definitions, and mark the copy as finished."""
+        retried(self._verify_catalog)
+        retried(self.marker.remove)
+        mirrors = self.mirrors.values()
+        written = self._written + sum(each.written for each in mirrors)
+        return CopyReport(sorted(self.mirrors), sum(each.documents for each in mirrors), written)
+
+    def _verify_catalog(self) -> None:
+        self.marker.check()
+        sources, follow = self._selected(), self.options.follow
+        for name in sorted(sources.keys() ^ self.mirrors.keys()):
+            raise not_verified(name, "it was created or dropped during the copy", follow)
+        for name, mirror in self.mirrors.items():
+            wanted = Definition.for_copy(sources[name], self.options)
+            is_same = self._is_current(sources[name], wanted)
+            if not is_same or not Definition.of(mirror.target).has_rules_of(wanted):
+                raise not_verified(name, "its schema or indexes differ", follow)

@@ -1,0 +1,21 @@
+"""The validated arguments of a copy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from velocity.py.records.copying import CopyProgress
+from velocity.py.records.enums import Consistency
+
+
+class Options(NamedTuple):
+    collections: frozenset[str] | None
+    unsharded: frozenset[str]
+    consistency: Consistency | None
+    overwrite: bool
+    follow: bool
+    progress: Callable[[CopyProgress], object]
+
+    def selects(self, name: str) -> bool:
+        return self.collections is None or name in self.collections
