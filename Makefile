@@ -90,7 +90,7 @@ test-all: build $(VENV)/.test
 SHARDED := PYTHONPATH=tests tools/with-mongodb.sh $(PY) -m support.mongodb $(PYTEST)
 test-sharded: build $(VENV)/.test $(VENV)/.mongodb
 	$(SHARDED) tests/mongodb $(ARGS)
-	$(SHARDED) tests/conformance tests/colonyos --backend=mongodb $(CONFORMANCE_ARGS) $(ARGS)
+	$(SHARDED) tests/conformance tests/colonyos --backend=mongodb $(SAMPLE) $(ARGS)
 
 # The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
 BACKENDS ?= traced served shared sqlite strong quorum eventual strong-client quorum-client eventual-client

@@ -119,6 +119,7 @@ nav:
           - operations/kubernetes.md
           - operations/cluster-maintenance.md
           - operations/cluster-recovery.md
+      - sharding.md
       - operations/security.md
       - operations/upgrading.md
       - operations/performance.md
@@ -145,6 +146,7 @@ nav:
   - Internals:
       - internals/architecture.md
       - internals/replication.md
+      - internals/mongodb.md
       - internals/design-decisions.md
       - internals/formats.md
       - internals/wire-protocol.md
