@@ -29,6 +29,15 @@ def test_create_if_not_exists(db):
     assert db.create_collection("users", if_not_exists=True)["a"]["n"] == 1
 
 
+def test_shard_does_not_change_the_results(db):
+    jobs = db.create_collection("jobs", {"fields": {"n": {"type": "int"}}}, shard=False)
+    assert jobs.put("a", {"n": 1}) == 1 and "n" in jobs.schema.fields
+    assert db.create_collection("jobs", if_not_exists=True, shard=True)["a"]["n"] == 1
+    with pytest.raises(ConfigError, match="shard"):
+        db.create_collection("other", shard="no")
+    assert db.list_collections() == ["jobs"]
+
+
 def test_list_is_sorted(db):
     for name in ("b", "a", "ä", "B", "zeta", "c"):
         db.create_collection(name)
