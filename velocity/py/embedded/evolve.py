@@ -7,6 +7,9 @@ open completes it.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
 from velocity.py.embedded import indexes
@@ -79,36 +82,48 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
     """
     collection._engine.check_changeable()
     with _schema_lock:
-        before = stored_schema(read_metadata(collection))
-        old, new = _indexes(before), _indexes(schema)
-        # An index whose definition changes is first built under a temporary name.
-        changed = [new[name] for name in new if name in old and new[name] != old[name]]
-        created = _create_indexes(
-            collection,
-            [new[name] for name in new if name not in old]
-            + [{**index, "name": index["name"] + "~"} for index in changed],
-        )
-        dropped = [name for name in old if name not in new]
-        obsolete = {*dropped, *(index["name"] for index in changed)}
-        kept = [index.name for index in indexes.infos(collection) if index.name not in obsolete]
-        try:
-            _switch_schema(collection, schema, kept)
-        except BaseException:
-            _drop_indexes(collection, created)
-            raise
-        _drop_indexes(collection, dropped)
-        for index in changed:
-            _drop_indexes(collection, [index["name"]])
-            _create_indexes(collection, [index])
-            _drop_indexes(collection, [index["name"] + "~"])
+        install(collection, schema)
         if schema is not None:
-            try:
+            with filling():
                 _fill(collection)
-            except (SchemaError, UniqueError) as error:
-                raise type(error)(
-                    f"{error}. The new schema is in effect, but its defaults and conversions have "
-                    "not been applied to all documents. Fix this document and call evolve() again"
-                ) from error
+
+
+def install(collection: CollectionBase, schema: Schema | None) -> None:
+    """The part of `evolve` that replaces the schema and its indexes, and changes no document."""
+    before = stored_schema(read_metadata(collection))
+    old, new = _indexes(before), _indexes(schema)
+    # An index whose definition changes is first built under a temporary name.
+    changed = [new[name] for name in new if name in old and new[name] != old[name]]
+    created = _create_indexes(
+        collection,
+        [new[name] for name in new if name not in old]
+        + [{**index, "name": index["name"] + "~"} for index in changed],
+    )
+    dropped = [name for name in old if name not in new]
+    obsolete = {*dropped, *(index["name"] for index in changed)}
+    kept = [index.name for index in indexes.infos(collection) if index.name not in obsolete]
+    try:
+        _switch_schema(collection, schema, kept)
+    except BaseException:
+        _drop_indexes(collection, created)
+        raise
+    _drop_indexes(collection, dropped)
+    for index in changed:
+        _drop_indexes(collection, [index["name"]])
+        _create_indexes(collection, [index])
+        _drop_indexes(collection, [index["name"] + "~"])
+
+
+@contextmanager
+def filling() -> Iterator[None]:
+    """Enclose the part of `evolve` that applies defaults and conversions, to explain its errors."""
+    try:
+        yield
+    except (SchemaError, UniqueError) as error:
+        raise type(error)(
+            f"{error}. The new schema is in effect, but its defaults and conversions have not "
+            "been applied to all documents. Fix this document and call evolve() again"
+        ) from error
 
 
 def _switch_schema(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:

@@ -21,6 +21,7 @@ from velocity._core.errors import (
 )
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
+from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.backends.storage import definitions, loading, reads, writes
 from velocity.py.backends.storage.handle import StorageCollection
@@ -277,7 +278,9 @@ class StorageBackend(Storage, Backend):
             evolve.evolve(staged, schema)
 
         definitions.alter(self, collection, change, check=schema is not None)
-        definitions.fill(self, collection)
+        unfilled = "The schema was changed. Repeat the call to fill in its defaults"
+        with finishing(unfilled), evolve.filling():
+            definitions.fill(self, collection)
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:
         """Return a collection's index definitions. Their `entries` and `memory` are 0.

@@ -43,7 +43,7 @@ def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | 
         try:
             for index in metadata.get("indexes", ()):
                 indexes.create(collection, indexes.definition_of(index))
-            evolve.evolve(collection, evolve.stored_schema(metadata))
+            evolve.install(collection, evolve.stored_schema(metadata))
         except SchemaError as error:
             return str(error)
     return None
