@@ -45,6 +45,7 @@ CAPABILITIES = {
 TRAITS = {
     "direct_writes": "writes that the calling thread applies, without a server or a Raft log",
     "directory": "a data directory with the files of one engine and nothing else",
+    "full_size": "documents that use all of the 16 MiB, without space for the backend's metadata",
     "internals": "a handle of the embedded engine, for its private interface",
     "large_writes": "writes larger than a Raft message",
     "live_scans": "scans that notice the expiry of documents that they have read ahead",
@@ -259,7 +260,7 @@ def url_backend(url: str) -> Backend:
         endpoint.open() as db,
     ):
         lacks = {name for name in CAPABILITIES if not getattr(db.capabilities, name)}
-        lacks |= TRAITS.keys() - {"large_writes"}
+        lacks |= TRAITS.keys() - {"full_size", "large_writes"}
         if isinstance(db._backend, velocity.backend.StorageBackend):
             lacks.remove("storage_primitives")
     durable = "{path}" in url or "{name}" in url
@@ -301,7 +302,7 @@ def mongodb_backend(name: str) -> Backend:
         observed,
         name=name,
         deploy=deploy,
-        lacks=observed.lacks - MONGODB_TRAITS,
+        lacks=observed.lacks - MONGODB_TRAITS | {"full_size"},
         discard=lambda path: mongodb.drop_database(url_for(template, path)),
     )
 
