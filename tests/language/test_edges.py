@@ -3,14 +3,10 @@ MongoDB 8.3.7."""
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
-
 import pytest
 
 import velocity
-
-CASES = json.loads(Path(__file__).with_name("edges.json").read_text(encoding="utf-8"))
+from support.models.language_edges import CASES, answer
 
 
 @pytest.fixture(params=[(), ("a", "a.b", "name")], ids=["scan", "indexed"])
@@ -20,13 +16,6 @@ def some(request):
         for path in request.param:
             made.create_index(path)
         yield made
-
-
-def answer(call):
-    try:
-        return call()
-    except velocity.QueryError:
-        return "refused"
 
 
 @pytest.mark.parametrize("expression, wanted", CASES["expressions"])

@@ -4,18 +4,11 @@ from __future__ import annotations
 
 import itertools
 import random
-from datetime import datetime, timezone
 
 import pytest
 
 import velocity
-
-VALUES = [
-    None, True, False, 0, 1, 1.0, 5, 7.5, float("nan"), -3, "", "a", "b", b"a", [], [5], [1, 9], {"b": 5}, {"b": "a"},
-    {"b": [5]}, [{"b": 5}], [{"b": 1}, {"b": 9}], datetime(2026, 1, 1, tzinfo=timezone.utc),
-]  # fmt: skip
-WANTED = [True, 0, 5, 7.5, "a", b"a", datetime(2026, 1, 1, tzinfo=timezone.utc), None]
-OPERATORS = ["$eq", "$ne", "$gt", "$gte", "$lt", "$lte"]
+from support.models.language_edges import OPERATORS, VALUES, WANTED
 
 
 @pytest.fixture(scope="module")

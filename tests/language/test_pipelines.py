@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import math
-
 import pytest
 
 import velocity
-from support.models.language_pipelines import PIPELINES, SALES
+from support.models.language_pipelines import PIPELINES, SALES, as_bag
 from velocity import QueryError
 from velocity.py.language.aggregate.declared import STAGES
 
@@ -15,31 +13,6 @@ OTHERS = {  # cases of their own, here or in tests/conformance/queries/test_aggr
     "$match", "$project", "$addFields", "$group", "$sort", "$limit", "$skip", "$unwind", "$count", "$facet", "$lookup",
     "$sample", "$out", "$merge", "$set", "$unset", "$setWindowFields",
 }  # fmt: skip
-
-
-def alike(a, b):
-    """Return whether the results are equal, with a tolerance for floats."""
-    if isinstance(a, float) or isinstance(b, float):
-        return type(a) is type(b) and math.isclose(a, b, rel_tol=1e-12)
-    if isinstance(a, dict):
-        return (
-            isinstance(b, dict)
-            and a.keys() == b.keys()
-            and all(alike(a[name], b[name]) for name in a)
-        )
-    if isinstance(a, list):
-        return isinstance(b, list) and len(a) == len(b) and all(map(alike, a, b))
-    return type(a) is type(b) and a == b
-
-
-def as_bag(found, wanted):
-    rest = list(found)
-    for each in wanted:
-        match = next((other for other in rest if alike(other, each)), None)
-        if match is None:
-            return False
-        rest.remove(match)
-    return not rest
 
 
 @pytest.mark.parametrize("name", PIPELINES)
@@ -236,3 +209,18 @@ def test_leading_stages_use_indexes():
         page = [{"$sort": {"n": -1}}, {"$skip": 2}, {"$limit": 2}, {"$project": {"_id": 0, "n": 1}}]
         assert jobs.aggregate(page) == [{"n": 24_997}, {"n": 24_996}]
         assert jobs.aggregate([match, *page]) == [{"n": 7}, {"n": 6}]
+
+
+def test_explain_reports_the_stages_that_are_pushed_down(sales, db):
+    sales.create_index("n")
+    leading = [{"$match": {"n": {"$gt": 4}}}, {"$sort": {"n": -1}}, {"$limit": 2}]
+    plan = sales.explain(pipeline=[*leading, {"$unset": "n"}, *leading[1:], {"$out": "never"}])
+    assert plan["pipeline"] == {
+        "pushed_down": ["$match", "$sort", "$limit"],
+        "remaining": ["$unset", "$sort", "$limit", "$out"],
+    }
+    assert (plan["plan"], plan["order"], plan["returned"]) == ("index", "index", 2)
+    assert "never" not in db
+    assert sales.explain(pipeline=[{"$count": "n"}])["pipeline"]["pushed_down"] == ["$count"]
+    with pytest.raises(QueryError, match="pipeline cannot be combined with filter"):
+        sales.explain({"n": 1}, pipeline=[])

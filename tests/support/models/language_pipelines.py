@@ -6,7 +6,33 @@ any order unless the pipeline sorts them.
 
 from __future__ import annotations
 
+import math
 from datetime import datetime, timezone
+
+
+def alike(a, b):
+    """Return whether the results are equal, with a tolerance for floats."""
+    if isinstance(a, float) or isinstance(b, float):
+        return type(a) is type(b) and math.isclose(a, b, rel_tol=1e-12)
+    if isinstance(a, dict):
+        return (
+            isinstance(b, dict)
+            and a.keys() == b.keys()
+            and all(alike(a[name], b[name]) for name in a)
+        )
+    if isinstance(a, list):
+        return isinstance(b, list) and len(a) == len(b) and all(map(alike, a, b))
+    return type(a) is type(b) and a == b
+
+
+def as_bag(found, wanted):
+    rest = list(found)
+    for each in wanted:
+        match = next((other for other in rest if alike(other, each)), None)
+        if match is None:
+            return False
+        rest.remove(match)
+    return not rest
 
 
 def day(number, hour=0):

@@ -7,9 +7,10 @@ counts and many groups run entirely in the core.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Generator, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
 
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.foreign import plain
@@ -30,11 +31,14 @@ if TYPE_CHECKING:
 # Stages that pass documents through unchanged, so the results share no objects.
 _PASS_THROUGH = (Match, SortStage, TopSort, Skip, Limit)
 
+# The open queries of a pipeline. Weak, because a nested pipeline can abandon one for each document.
+Streams = WeakSet[Generator[Any, None, None]]
+
 
 class _Collections:
     """The view of the database that stages use."""
 
-    def __init__(self, source: Collection, streams: ExitStack) -> None:
+    def __init__(self, source: Collection, streams: Streams) -> None:
         self._source, self._streams = source, streams
         self._found: dict[str, Collection] = {}  # finding one may take a read barrier
 
@@ -89,42 +93,79 @@ class _Collections:
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
-    streams = ExitStack()  # a later stage may fail, or stop before the end of its input
-    context = Context(Compiler(""), _Collections(collection, streams))
+    streams: Streams = WeakSet()
+    stages = _compiled(collection, plain(pipeline, collection._backend.default), streams)
     try:
-        stages = compile_stages(context, plain(pipeline, collection._backend.default))
-    except RecursionError:
-        raise QueryError("the pipeline is nested too deeply") from None
-    with streams:
         found, rest = _push_down(collection, stages, streams)
         results = run_stages(rest, found)
         if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
             return list(results)
         return [copied(document) for document in results]  # so that no object is shared
+    finally:
+        for stream in list(streams):  # a later stage failed, or stopped before the end of its input
+            stream.close()
+
+
+def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
+    """Run the stages that are pushed down to the collection, and report their plan."""
+    pipeline = plain(pipeline, collection._backend.default)
+    rest = _compiled(collection, pipeline, WeakSet())
+    filter = _pop_filter(rest)
+    summary = _pop_summary(collection, filter, rest)
+    order, skip, limit = _pop_sort_and_slice(rest) if summary is None else ((), 0, None)
+    report = collection._explain(filter, order or None, order, skip, limit)
+    names = [name for stage in pipeline for name in stage]
+    split = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in rest)
+    return {**report, "pipeline": {"pushed_down": names[:split], "remaining": names[split:]}}
+
+
+def _compiled(collection: Collection, pipeline: Any, streams: Streams) -> list[Stage]:
+    try:
+        return compile_stages(Context(Compiler(""), _Collections(collection, streams)), pipeline)
+    except RecursionError:
+        raise QueryError("the pipeline is nested too deeply") from None
 
 
 def _push_down(
-    collection: Collection, stages: list[Stage], streams: ExitStack
+    collection: Collection, stages: list[Stage], streams: Streams
 ) -> tuple[Iterable[Fields], list[Stage]]:
     """Push the leading stages down to the collection. Return their output and the other stages."""
     rest = list(stages)
-    filter: Any = {}
-    if rest and isinstance(rest[0], Match) and rest[0].self_contained:
-        filter = rest.pop(0).spec  # type: ignore[attr-defined]  # a Match
-    first = rest[0] if rest else None
-    if isinstance(first, Group):
-        known = core_group(first)
-        if known is not None and collection._prefers_scan(filter):
-            groups = collection._group(filter or None, *known)
-            if groups is not None:
-                return groups, rest[1:]
-    if isinstance(first, Count):
-        return first.result(collection.count(filter)), rest[1:]
+    filter = _pop_filter(rest)
+    summary = _pop_summary(collection, filter, rest)
+    if summary is not None:
+        return summary, rest
     order, skip, limit = _pop_sort_and_slice(rest)
     if not filter and not order and not skip and limit is None:
         return _as_fields(collection.values()), rest
     found = collection._stream("aggregate", filter, order, skip, limit)
-    return _as_fields(streams.enter_context(closing(found))), rest
+    streams.add(found)
+    return _as_fields(found), rest
+
+
+def _pop_filter(stages: list[Stage]) -> Mapping[str, Any]:
+    """Remove a leading $match that uses no variables, and return its filter."""
+    first = stages[0] if stages else None
+    if not isinstance(first, Match) or not first.self_contained:
+        return {}
+    del stages[0]
+    return first.spec
+
+
+def _pop_summary(
+    collection: Collection, filter: Mapping[str, Any], stages: list[Stage]
+) -> list[Fields] | None:
+    """Remove a leading $group or $count that the collection can compute, and return its output."""
+    first, summary = stages[0] if stages else None, None
+    if isinstance(first, Count):
+        summary = first.result(collection.count(filter))
+    elif isinstance(first, Group):
+        known = core_group(first)
+        if known is not None and collection._prefers_scan(filter):
+            summary = collection._group(filter or None, *known)
+    if summary is not None:
+        del stages[0]
+    return summary
 
 
 def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:

@@ -31,6 +31,7 @@ from velocity._core.errors import (
     ConsistencyError,
     DuplicateKeyError,
     NotFoundError,
+    QueryError,
     SchemaError,
 )
 from velocity._core.foreign import Fields, TimeToLive
@@ -742,6 +743,8 @@ class Collection(MutableMapping[str, Any]):
         sort: str | Sequence[Any] | None = None,
         limit: int | None = None,
         offset: int = 0,
+        *,
+        pipeline: Objects | None = None,
     ) -> dict[str, Any]:
         """Run a query and report its plan and how much it read.
 
@@ -761,6 +764,8 @@ class Collection(MutableMapping[str, Any]):
         - `estimate`: the number of index entries that the planner expected.
         - `why`: the reason for choosing the plan, as text.
         - `candidates`: the plans that were considered.
+        - `pipeline`: only for a pipeline. `pushed_down` lists the leading stages that run as the
+          query, and `remaining` the stages through which its result streams.
 
         On MongoDB, the report has no `bounds`, `estimate` and `candidates`. Instead, `mongodb` has
         the part of the query that the server runs, and `engine` the part that the client finishes.
@@ -771,10 +776,18 @@ class Collection(MutableMapping[str, Any]):
             sort: The sort order, as for `find`.
             limit: The maximum number of documents to return. None means no limit.
             offset: The number of matching documents to skip.
+            pipeline: An aggregation pipeline, instead of the other arguments. Only the stages that
+                are pushed down are run.
 
         Raises:
             QueryError: An argument is invalid.
         """
+        if pipeline is not None:
+            if filter is not None or sort is not None or limit is not None or offset:
+                raise QueryError("pipeline cannot be combined with filter, sort, limit or offset")
+            from velocity.py.api.aggregation import explain  # slow to import
+
+            return explain(self, pipeline)
         filter, order = self._plain_filter(filter), sort_of(sort)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
         return self._explain(filter, sort, order, skipped, most)

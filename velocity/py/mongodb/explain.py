@@ -28,8 +28,13 @@ _ACCESS = {
 
 def explain(query: Query) -> dict[str, Any]:
     """Run a query, and then let MongoDB explain its part. The report has only JSON values."""
-    returned = len(query.find())
-    request, exact = query.request, query.translation.exact
+    exact = query.translation.exact
+    if query.order or query.skip or query.limit is not None:
+        returned, received = len(query.find()), query.received
+    else:  # the matches need not be transferred or kept
+        returned = query.count()
+        received = returned if exact else query.received
+    request = query.request
     reply = _explained(query)
     statistics, winner = reply["executionStats"], reply["queryPlanner"]["winningPlan"]
     shards = winner.get("shards") or [{"winningPlan": winner}]
@@ -60,7 +65,7 @@ def explain(query: Query) -> dict[str, Any]:
             "limit": request.limit,
             "stages": kinds,
             "shards": [shard["shardName"] for shard in shards if "shardName" in shard],
-            "returned": query.received,
+            "returned": received,
         },
         "engine": {
             "filter": [] if exact else [str(name) for name in remaining or query.filter],
@@ -75,6 +80,7 @@ def _explained(query: Query) -> Stored:
     source, request = query.source, query.request
     command: Stored = {"find": source.definition.stored_name, "filter": query.stored_filter}
     command |= {"sort": dict(stored_order(request.order)), "skip": request.skip}
+    command["allowDiskUse"] = True
     if query.limit is not None:  # our engine may have stopped the cursor
         command["limit"] = request.limit or query.received + 1
     with source.call(math.inf):

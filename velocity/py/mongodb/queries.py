@@ -105,10 +105,7 @@ class Query:
         """Return the result. With a limit, at most skip + limit documents are kept in memory."""
         if self.limit == 0:
             return []
-        order = self.order
-        if order or self.skip or self.limit is not None:
-            order = with_tie_breakers(order, self.translation.query, self.source.definition)
-        leading = sortable_prefix(self.order)
+        order, leading = self._total_order(), sortable_prefix(self.order)
         if leading == self.order:
             with suppress(_MisorderedError):
                 return self._sorted_by_server(order)
@@ -118,19 +115,24 @@ class Query:
         return self._sorted_here(self._matches(Request()), order)
 
     def stream(self, names: Set[str] | None = None) -> Generator[Record, None, None]:
-        """Yield the result, in constant memory if it has no limit and MongoDB can sort it.
+        """Yield the result, in constant memory if MongoDB can sort it.
 
         With `names`, the records may lack all other fields.
         """
-        if self.limit is not None or not self._can_stream():
+        if (self.limit is not None and self.limit <= BATCH) or not self._can_stream():
             yield from self.find()
             return
-        order = self.order
-        if order or self.skip:
-            order = with_tie_breakers(order, self.translation.query, self.source.definition)
-        skip = self.skip if self.translation.exact else 0
-        with closing(self._matches(Request(order, skip), names)) as records:
-            yield from islice(records, self.skip - skip, None)
+        request = Request(self._total_order())
+        if self.translation.exact:
+            request = Request(request.order, self.skip, self.limit)
+        with closing(self._matches(request, names)) as records:
+            yield from islice(islice(records, self.skip - request.skip, None), self.limit)
+
+    def _total_order(self) -> Sort:
+        """Return the order with its tie-breakers, or none if the result needs no order."""
+        if not self.order and not self.skip and self.limit is None:
+            return ()
+        return with_tie_breakers(self.order, self.translation.query, self.source.definition)
 
     def _can_stream(self) -> bool:
         """Whether MongoDB sorts all matches as we do. A stream cannot be corrected afterwards."""
@@ -223,6 +225,7 @@ class Query:
                 skip=request.skip,
                 limit=request.limit or 0,
                 batch_size=BATCH,
+                allow_disk_use=True,
                 session=source.session,
             ),
         )

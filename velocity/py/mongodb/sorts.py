@@ -9,10 +9,8 @@ from typing import Any
 from velocity.py.backends.storage.primitives import Record
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb.definition import Definition, StoredIndex, stored_index
+from velocity.py.mongodb.definition import KEYS_MAX, Definition, StoredIndex, stored_index
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
-
-KEYS_MAX = 32  # of a sort in MongoDB
 
 
 def stored_order(order: Sort) -> Sort:
