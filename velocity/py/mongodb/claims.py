@@ -19,6 +19,7 @@ from velocity.py.mongodb import edits, queries
 from velocity.py.mongodb.edits import Unsuitable
 from velocity.py.mongodb.filters import translate_filter, translate_sort
 from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.mongodb.rules import top_level
 from velocity.py.mongodb.single import Modified, SingleWrites
 
 CANDIDATES = 16  # read at once after another worker has won the first
@@ -31,9 +32,11 @@ def claim(
     """Update the first match and return it, or return None if there is no match."""
     query, sort = _exact_query(filter, order), translate_sort(order)
     edit = edits.operators(writes.rules, "-", update, ttl)
+    # MongoDB writes a document that still matches, even if it is no longer the first.
+    reorders = any(top_level(path) in edits.operands(update) for path, _ in order)
     if type(filter.get("_id")) is str:
         modified = writes.modify(query, edit)
-    elif sort is not None and not writes.source.definition.sharded:
+    elif sort is not None and not reorders and not writes.source.definition.sharded:
         scalar = [{"$not": [edits.has_type(f"${path}", _SORTED_DIFFERENTLY)]} for path, _ in sort]
         modified = writes.modify(query, edit.guarded(scalar), sort=sort or None)
     else:

@@ -116,12 +116,16 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
 
 def operators(rules: Rules, id: str, update: Any, ttl: Any) -> Edit:
     """Apply `$set` and `$inc` on top-level fields, or merge such fields."""
-    if type(update) is dict and not has_operators(update):
-        update = {"$set": update}
-    changes = simple_update_fields(_EMPTY, update)
+    return merge(rules, id, operands(update), ttl, list(update.get("$inc", ())))
+
+
+def operands(update: Any) -> dict[str, Any]:
+    """Return the value or the increment for each field of an update that `operators` accepts."""
+    is_plain = type(update) is dict and not has_operators(update)
+    changes = simple_update_fields(_EMPTY, {"$set": update} if is_plain else update)
     if changes is None:
         raise Unsuitable
-    return merge(rules, id, changes, ttl, list(update.get("$inc", ())))
+    return changes
 
 
 def field(name: str) -> str:
