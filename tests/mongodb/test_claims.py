@@ -1,0 +1,98 @@
+"""Claims by several processes, on a sharded collection and on one shard."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+import velocity
+from support.mongodb import TIMEOUT, new_database
+from support.processes.programs import Program
+from support.threads import run_threads
+
+JOBS, WORKERS = 60, 3
+WORKER = """
+import json, sys
+import velocity
+
+url, name, how, timeout = sys.argv[1:]
+waiting, seen = {"state": "waiting"}, []
+with velocity.connect(url, timeout=float(timeout)) as db:
+    jobs = db[name]
+    claim = {
+        "set": lambda: jobs.find_one_and_update(waiting, {"$set": {"state": "done"}}, "rank"),
+        "unset": lambda: jobs.find_one_and_update(waiting, {"$unset": {"state": 1}}, "rank"),
+        "delete": lambda: jobs.find_one_and_delete(waiting, "rank"),
+    }[how]
+    print("ready", flush=True)
+    sys.stdin.readline()
+    while (job := claim()) is not None:
+        # No job that precedes this one may be left.
+        seen.append([job["rank"], jobs.count(waiting | {"rank": {"$lte": job["rank"]}})])
+print(json.dumps(seen))
+"""
+
+
+@pytest.fixture(scope="module")
+def url():
+    with new_database() as url:
+        yield url
+
+
+@pytest.fixture(params=["sharded", "unsharded"])
+def jobs(db, request):
+    name = request.param
+    jobs = db.create_collection(name, shard=name == "sharded", if_not_exists=True)
+    jobs.clear()
+    return jobs
+
+
+@pytest.mark.parametrize(
+    "ways",
+    [["set"] * WORKERS, ["set", "unset", "delete"]],
+    ids=["one way", "mixed"],
+)
+def test_processes_claim_each_job_once_and_in_order(url, jobs, ways):
+    jobs.put_many((f"j{n * 37 % JOBS}", {"state": "waiting", "rank": n}) for n in range(JOBS))
+    with ExitStack() as stack:
+        workers = []
+        for how in ways:
+            command = [sys.executable, "-c", WORKER, url, jobs.name, how, str(TIMEOUT)]
+            worker = Program(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            workers.append(stack.enter_context(worker))
+            stack.callback(worker.kill)
+        assert [worker.stdout.readline() for worker in workers] == ["ready\n"] * len(ways)
+        for worker in workers:
+            worker.stdin.close()
+        claims = [json.loads(worker.stdout.read()) for worker in workers]
+    assert sorted(each for its in claims for each in its) == [[n, 0] for n in range(JOBS)]
+    assert all(its == sorted(its) for its in claims)
+
+
+def test_a_claim_that_changes_the_sort_key_always_takes_the_first(jobs):
+    """The least used document stays a match, so a claim must notice that it has lost its place."""
+    jobs.put_many((id, {"uses": 0}) for id in "abc")
+
+    def work(_):
+        use = {"$inc": {"uses": 1}}
+        return [jobs.find_one_and_update({}, use, "uses")["uses"] for _ in range(6)]
+
+    seen = run_threads(work, 4)
+    assert [each["uses"] for each in jobs.scan()] == [8, 8, 8]
+    assert all(its == sorted(its) for its in seen)
+
+
+def test_keys_that_mongodb_sorts_differently_are_claimed_in_our_order(jobs):
+    keys = [b"b", b"aa", {"b": 1, "a": 2}, {"a": 1, "c": 0}, [3, 0.5], [], 1, None, "x", True]
+    with velocity.open() as reference:
+        expected = reference.create_collection("jobs")
+        for collection in (jobs, expected):
+            collection.put_many((f"j{n}", {"key": key}) for n, key in enumerate(keys))
+        for round, sort in enumerate(("key", "-key"), 1):
+            left, update = {"round": {"$ne": round}}, {"$set": {"round": round}}
+            claimed = [jobs.find_one_and_update(left, update, sort).id for _ in keys]
+            assert claimed == [each.id for each in expected.find(sort=sort)]
