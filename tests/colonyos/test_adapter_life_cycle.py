@@ -17,9 +17,14 @@ from velocity import (
     DatabaseClosedError,
     SchemaError,
     VelocityDB,
+    connect,
+    serve,
 )
 from velocity.py.colonyos import (
+    FAILED,
     RUNNING,
+    SUCCESS,
+    Attribute,
     Colony,
     ColonyOSAdapter,
     Conditions,
@@ -184,6 +189,28 @@ def test_attribute_state_follows_claim_by_another_adapter():
             adds.add_process(process)
             assert claims.select_and_assign("c", "1", "e", "t", "").processid == process.processid
             assert [each.state for each in adds.get_attributes(process.processid)] == [RUNNING]
+
+
+def test_attribute_state_follows_claim_by_another_client(tmp_path):
+    """Each client has its own block of sequence numbers, so a later number may be lower."""
+    with (
+        VelocityDB() as db,
+        serve(db, f"unix:{tmp_path}/socket") as server,
+        connect(*server.addresses) as client,
+    ):
+        first, second = ColonyOSAdapter(db), ColonyOSAdapter(client)
+        spec = FunctionSpec(env={"k": "v"}, conditions=Conditions("c", executortype="t"))
+        for adds, claims in ((first, second), (second, first)):
+            process = Process.create(spec)
+            adds.add_process(process)
+            id = claims.select_and_assign("c", "1", "e", "t", "").processid
+            adds.add_attribute(Attribute(targetid=id, key="late", state=FAILED))
+            assert {each.key: each.state for each in adds.get_attributes(id)} == {
+                "k": RUNNING,
+                "late": FAILED,
+            }
+            claims.mark_successful(id)
+            assert [each.state for each in adds.get_attributes(id)] == [SUCCESS, SUCCESS]
 
 
 def test_adapter_on_closed_database_raises():

@@ -150,6 +150,7 @@ def test_arguments_must_be_strings(adapter, bad):
     assert adapter.get_colonies() == [Colony("1", "c")]
 
 
+@pytest.mark.needs("long_batches")
 def test_remove_deletes_dependent_records_atomically(adapter):
     fill_colony(adapter, "c")
     fill_colony(adapter, "other")
@@ -202,19 +203,22 @@ def test_failed_removal_removes_nothing(tmp_path):
         assert {name for name, ids in belongings(adapter, "c").items() if ids} == STAYS
 
 
-def test_remove_completes_despite_concurrent_writers(adapter):
+def test_remove_completes_despite_concurrent_writers(adapter, scaled):
     """Concurrent writes to the colony's documents cannot starve the removal."""
-    fill_colony(adapter, "c", each=500)
+    each = scaled(500)
+    fill_colony(adapter, "c", each)
     gone = threading.Event()
 
     def work(number):
         if number == 0:
-            adapter.remove_colony_by_name("c")
-            gone.set()
+            try:
+                adapter.remove_colony_by_name("c")
+            finally:
+                gone.set()
             return
         processes = adapter._data.processes
         while not gone.is_set():
-            for at in range(number, 500, 7):
+            for at in range(number, each, 7):
                 processes.find_one_and_update({"_id": f"c processes {at}"}, {"$inc": {"nodes": 1}})
 
     run_threads(work, 4)

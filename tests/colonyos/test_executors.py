@@ -195,13 +195,13 @@ def test_concurrent_duplicate_adds_have_one_winner(adapter, removed):
         adapter.remove_executors_by_colony_name("c")
 
 
-def test_concurrent_add_and_remove_never_register_twice(adapter):
+def test_concurrent_add_and_remove_never_register_twice(adapter, scaled):
     """An add succeeds only after a removal, never while the executor is registered."""
     adapter.add_executor(executor("e", "0"))
 
     def work(number):
         added = removed = 0
-        for _ in range(100):
+        for _ in range(scaled(100)):
             try:
                 adapter.add_executor(executor("e"))
                 added += 1
@@ -213,7 +213,7 @@ def test_concurrent_add_and_remove_never_register_twice(adapter):
     counts = run_threads(work, 4)
     added, removed = (sum(each) for each in zip(*counts))
     (read,) = adapter.get_executors_by_colony_name("c")
-    assert added + removed == 400
+    assert added + removed == 4 * scaled(100)
     assert read.state in (PENDING, UNREGISTERED)
     assert added <= removed  # some removals found it already removed
     assert adapter.count_executors() == (read.state == PENDING)
@@ -493,10 +493,10 @@ def test_remove_by_colony_deletes_executors_and_requeues_processes(adapter, proc
     assert adapter.get_functions("d") != []
 
 
-def test_process_that_finishes_during_removal_is_not_requeued(adapter, processes):
+def test_process_that_finishes_during_removal_is_not_requeued(adapter, processes, scaled):
     """The two operations are serialized: the process is either finished or requeued, never a
     mix."""
-    for round in range(20):
+    for round in range(scaled(20)):
         adapter.add_executor(executor("e", "1"))
         ids = [f"{round} {number}" for number in range(20)]
         for id in ids:

@@ -151,7 +151,7 @@ def test_snapshots_are_removed_by_id_name_and_colony(adapter):
     assert adapter.count_snapshots_by_colony_name("other") == 0
 
 
-def test_snapshot_is_consistent_under_concurrent_changes(adapter):
+def test_snapshot_is_consistent_under_concurrent_changes(adapter, scaled):
     """Check two invariants of a point-in-time snapshot.
 
     If a snapshot contains a file, it contains the files added before it. A file that always has a
@@ -162,7 +162,7 @@ def test_snapshot_is_consistent_under_concurrent_changes(adapter):
         adapter.add_file(File(fileid=f"{label}:{number}", colonyname="c", label=label, name="f"))
 
     add("/s", 0)
-    for number in range(300):
+    for number in range(scaled(300)):
         add_file(adapter, "/s/c", f"{number:03}")
     for label in ("/s/a", "/s/b", "/s/d"):
         add(label, 0)
@@ -174,7 +174,7 @@ def test_snapshot_is_consistent_under_concurrent_changes(adapter):
                 snapshots.append(adapter.create_snapshot("c", "/s", f"{len(snapshots)}"))
             return
         old, new = "/s/a", "/s/e"
-        for count in range(1, 1000):
+        for count in range(1, scaled(1000)):
             if number:
                 add("/s/b", count)
                 add("/s/d", count)
@@ -189,10 +189,11 @@ def test_snapshot_is_consistent_under_concurrent_changes(adapter):
         last = dict(id.split(":") for id in snapshot.fileids if ":" in id)
         assert int(last["/s/b"]) - int(last["/s/d"]) in (0, 1)
         assert "/s/a" in last or "/s/e" in last
-        assert len(snapshot.fileids) >= 303
+        assert len(snapshot.fileids) >= scaled(300) + 3
     assert snapshots
 
 
+@pytest.mark.needs("change_count")
 @pytest.mark.parametrize("removed", [False, True])
 def test_revision_added_during_snapshot_is_used_only_if_old_one_is_removed(
     adapter, monkeypatch, removed

@@ -6,6 +6,7 @@ import pytest
 
 from support.colonyos.records import put_record
 from velocity import ConflictError
+from velocity.py.colonyos.storage import store
 from velocity.py.colonyos.storage.store import Step
 
 
@@ -107,7 +108,9 @@ def test_step_is_retried_after_conflict(adapter, data):
     assert data.users["a"]["email"] == "3+"
 
 
-def test_step_raises_after_repeated_conflicts(adapter, data):
+def test_step_raises_after_repeated_conflicts(adapter, data, monkeypatch, scaled):
+    monkeypatch.setattr(store, "ATTEMPTS_MAX", scaled(store.ATTEMPTS_MAX))
+
     def step(run):
         run.update("users", "a", {"email": "never"})
         data.users.update("a", {"phone": "+"})

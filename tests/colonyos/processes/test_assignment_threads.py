@@ -61,8 +61,9 @@ def assert_in_order(claims):
 
 
 @pytest.mark.slow
-def test_each_process_is_claimed_once_in_queue_order(adapter):
-    queues = submit(adapter, PROCESSES, 1)
+def test_each_process_is_claimed_once_in_queue_order(adapter, scaled):
+    count = scaled(scaled(PROCESSES))
+    queues = submit(adapter, count, 1)
     positions = {id: position for queue in queues.values() for position, id in enumerate(queue)}
 
     def work(thread):
@@ -76,26 +77,26 @@ def test_each_process_is_claimed_once_in_queue_order(adapter):
             assert process.state == RUNNING and process.isassigned
             taken.append((began, ended, positions[process.processid]))
 
-    results = run_threads(work, THREADS)
+    results = run_threads(work, scaled(THREADS))
     for type, queue in queues.items():
         claims = [each for claimed_type, taken in results if claimed_type == type for each in taken]
         assert sorted(position for _, _, position in claims) == list(range(len(queue)))
         assert_in_order(claims)
-    assert adapter.count_running_processes() == PROCESSES and adapter.count_waiting_processes() == 0
+    assert adapter.count_running_processes() == count and adapter.count_waiting_processes() == 0
 
 
-def test_claims_with_concurrent_writers_finish_each_process_once(adapter):
+def test_claims_with_concurrent_writers_finish_each_process_once(adapter, scaled):
     """Each process finishes exactly once while threads add, unassign and finish processes."""
     done: list[list[str]] = [[] for _ in range(8)]
     added: list[list[str]] = [[] for _ in range(4)]
 
     def work(thread):
         if thread < 4:
-            for number in range(300):
+            for number in range(scaled(300)):
                 added[thread].append(add(adapter, priority=number % 5).processid)
             return
         rng = random.Random(thread)
-        for _ in repeat_until(lambda: sum(map(len, done)) >= 1200):
+        for _ in repeat_until(lambda: sum(map(len, done)) >= scaled(1200)):
             process = claim(adapter, f"e{thread}")
             if process is None:
                 continue
@@ -107,4 +108,4 @@ def test_claims_with_concurrent_writers_finish_each_process_once(adapter):
 
     run_threads(work, 12)
     assert sorted(id for each in done for id in each) == sorted(id for each in added for id in each)
-    assert adapter.count_successful_processes() == 1200
+    assert adapter.count_successful_processes() == scaled(1200)

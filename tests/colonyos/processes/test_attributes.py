@@ -53,6 +53,15 @@ def set_state(adapter):
     return set_state
 
 
+def test_attribute_of_an_earlier_release_follows_only_later_transitions(adapter, set_state):
+    set_state("p", RUNNING)
+    number = adapter._data.sequence.next()
+    put_record(adapter, "attributes", "a", targetid="p", state=FAILED, statesequence=number)
+    assert adapter.get_attribute_by_id("a").state == FAILED
+    set_state("p", SUCCESS)
+    assert adapter.get_attribute_by_id("a").state == SUCCESS
+
+
 def test_an_attribute_reads_back_as_added(adapter):
     given = Attribute(attribute_id("p", "k", OUT), "p", "c", "g", SUCCESS, OUT, "k", "v")
     passed = dataclasses.replace(given)

@@ -282,6 +282,7 @@ def filled(adapter):
     return adapter
 
 
+@pytest.mark.needs("internals")
 def test_candidate_queries_use_queue_index(filled):
     for names in ((None,), ("e",), (None, "e")):
         for location in ("", "HOME"):
@@ -296,6 +297,7 @@ def test_candidate_queries_use_queue_index(filled):
                 assert plan["documents_examined"] <= 8
 
 
+@pytest.mark.needs("internals")
 @pytest.mark.parametrize(
     ("by", "index"),
     [
@@ -313,6 +315,7 @@ def test_state_queries_use_listing_indexes(filled, state, by, index):
         assert (plan["index"], plan["order"], plan["covered"]) == ([index], "index", True)
 
 
+@pytest.mark.needs("internals")
 def test_other_queries_use_indexes(filled):
     processes = filled._data.processes
     recent = {"$gte": now() - timedelta(seconds=60)}
@@ -341,6 +344,7 @@ def test_other_queries_use_indexes(filled):
         assert plan["documents_examined"] <= 320
 
 
+@pytest.mark.needs("internals")
 def test_counts_examine_no_documents(filled, monkeypatch):
     for method in ("_count_filter", "_count_plan"):  # these examine documents
         monkeypatch.setattr(DirectCollection, method, None)

@@ -138,9 +138,9 @@ def test_rejected_add_child_changes_nothing(adapter):
         adapter.add_child(graph, ids["a"], "", new, "e")
 
 
-def test_add_child_concurrent_with_closing_its_parent(adapter):
+def test_add_child_concurrent_with_closing_its_parent(adapter, scaled):
     """The child is either added in time and runs, or is rejected."""
-    for _ in range(15):
+    for _ in range(scaled(15)):
         graph, ids = workflow(adapter, node("a"))
         new = Process.create(node("new"))
 

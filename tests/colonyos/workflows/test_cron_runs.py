@@ -202,14 +202,14 @@ def test_invalid_cron_is_unchanged_and_does_not_block_others(adapter, bad, error
     assert adapter.count_waiting_process_graphs() == 1
 
 
-def test_concurrent_callers_start_each_cron_once(adapter):
-    for number in range(20):
+def test_concurrent_callers_start_each_cron_once(adapter, scaled):
+    for number in range(scaled(20)):
         added(adapter, f"{number}")
     for round in range(5):
         moment = START + 2 * round * MINUTE
         graphs = sum(run_threads(lambda _, at=moment: adapter.run_crons(at), 6), [])
-        assert len(graphs) == (20 if round else 0)
-    assert adapter.count_waiting_process_graphs() == 80
+        assert len(graphs) == (scaled(20) if round else 0)
+    assert adapter.count_waiting_process_graphs() == 4 * scaled(20)
 
 
 def test_a_removed_cron_is_not_started(adapter):

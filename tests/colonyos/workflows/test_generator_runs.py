@@ -161,30 +161,30 @@ def test_invalid_generator_keeps_its_args_and_does_not_block_others(adapter, spe
     assert adapter.count_waiting_process_graphs() == 1
 
 
-def test_concurrent_callers_submit_each_batch_once(adapter):
+def test_concurrent_callers_submit_each_batch_once(adapter, scaled):
     for name in "xyz":
         added(adapter, name, trigger=5)
-    args = [f"{number:03}" for number in range(200)]
+    args = [f"{number:03}" for number in range(scaled(200))]
 
     def work(number):
         graphs = []
         if number < 3:
             pack(adapter, "xyz"[number], *args)
-        for _ in range(40):
+        for _ in range(scaled(40)):
             graphs += adapter.run_generators()
         return graphs
 
     graphs = sum(run_threads(work, 6), []) + adapter.run_generators()
-    assert len(graphs) == 120 == adapter.count_waiting_process_graphs()
+    assert len(graphs) == 3 * len(args) // 5 == adapter.count_waiting_process_graphs()
     taken = [given(adapter, graph)["a"] for graph in graphs]
     assert sorted(sum(taken, [])) == sorted(args * 3)
     assert all(each == sorted(each) and int(each[4]) - int(each[0]) == 4 for each in taken)
     assert [queued(adapter, id) for id in "xyz"] == [[], [], []]
 
 
-def test_concurrent_callers_submit_timed_out_args_once(adapter):
+def test_concurrent_callers_submit_timed_out_args_once(adapter, scaled):
     id = added(adapter, timeout=1)
-    for round in range(20):
+    for round in range(scaled(20)):
         pack(adapter, id, f"{round}")
         moment = now() + timedelta(minutes=round + 1)
         graphs = sum(run_threads(lambda _, at=moment: adapter.run_generators(at), 4), [])

@@ -296,9 +296,9 @@ def test_cancel_of_finished_graph_is_rejected(adapter):
         assert graph_state(adapter, graph) == state
 
 
-def test_parents_closed_concurrently_release_their_child(adapter):
+def test_parents_closed_concurrently_release_their_child(adapter, scaled):
     """Two parents close concurrently, and whichever commits second releases the child."""
-    for _ in range(15):
+    for _ in range(scaled(15)):
         graph = adapter.add_workflow(
             "c", WorkflowSpec("c", [node("a"), node("b"), node("c", "a", "b")])
         )
@@ -310,9 +310,9 @@ def test_parents_closed_concurrently_release_their_child(adapter):
         assert graph_state(adapter, graph) == SUCCESS
 
 
-def test_many_workers_finish_many_workflows(adapter):
-    graphs = [adapter.add_workflow("c", WorkflowSpec("c", DIAMOND)) for _ in range(25)]
-    left, lock = [25 * 4], threading.Lock()
+def test_many_workers_finish_many_workflows(adapter, scaled):
+    graphs = [adapter.add_workflow("c", WorkflowSpec("c", DIAMOND)) for _ in range(scaled(25))]
+    left, lock = [len(graphs) * 4], threading.Lock()
     runs = []
 
     def work(_):

@@ -21,18 +21,23 @@ _BELONGS_BY = {
 
 def put_record(adapter: Any, collection: str, id: str, **fields: Any) -> None:
     """A document with these fields, and all others of its collection unset."""
+    adapter._data.db[collection].put(id, record(collection, **fields))
+
+
+def record(collection: str, **fields: Any) -> dict[str, Any]:
     layout = LAYOUTS[collection]
     unset = {
         name: UNSET[type] if type in UNSET else []
         for name, type in layout.fields.items()
         if name not in layout.optional
     }
-    adapter._data.db[collection].put(id, {**unset, **fields})
+    return {**unset, **fields}
 
 
 def fill_colony(adapter: Any, colony: str, each: int = 3) -> None:
     """Put documents that belong to a colony into every collection."""
     for name in (*REMOVED, *STAYS):
+        records = []
         for number in range(1 if name == "colonies" else each):
             id = f"{colony} {name} {number}"
             fields: dict[str, Any] = {_BELONGS_BY.get(name, "colonyname"): colony}
@@ -43,7 +48,8 @@ def fill_colony(adapter: Any, colony: str, each: int = 3) -> None:
                 fields["processgraphid"] = ""
             if name == "attributes":
                 fields["targetid"] = f"{colony} processes {number}"
-            put_record(adapter, name, id, **fields)
+            records.append((id, record(name, **fields)))
+        adapter._data.db[name].put_many(records)
 
 
 def belongings(adapter: Any, colony: str) -> dict[str, set[str]]:
@@ -53,3 +59,11 @@ def belongings(adapter: Any, colony: str) -> dict[str, set[str]]:
         filter = {_BELONGS_BY.get(name, "colonyname"): colony}
         found[name] = {each.id for each in adapter._data.db[name].find(filter)}
     return found
+
+
+def empty(adapter: Any) -> None:
+    """Delete all documents but the counter of sequence numbers, of which the adapter has a block."""
+    for name in LAYOUTS:
+        collection = getattr(adapter._data, name)
+        if ids := [id for id in collection if (name, id) != ("security", "sequence")]:
+            collection.delete_many(ids)

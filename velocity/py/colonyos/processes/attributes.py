@@ -1,7 +1,11 @@
 """Attributes: key-value pairs that belong to a process.
 
-An attribute's state follows its process's without a write. Both store the sequence number at which
-their state was last set, and the later one applies.
+An attribute's state follows its process's without a write. A process stores a unique number with
+each change of state. An attribute stores the complement of the number that its process had when the
+attribute's state was set, and its own state applies until that number changes. The numbers of
+different clients are not ordered, so they are compared only for equality.
+
+An attribute of an earlier release has a positive number instead, and the higher number applies.
 """
 
 from __future__ import annotations
@@ -30,6 +34,7 @@ from velocity.py.colonyos.types.process import Attribute
 
 _CHUNK = 1000  # ids in one query
 _FEW = 16  # enough attributes for most processes; a small limit keeps the query in the core
+_NEW_PROCESS = ~0  # the state mark while a process has not changed state, or does not exist
 _OUTSIDE_GRAPHS = {"targetprocessgraphid": ""}
 _IN_GRAPHS = {"targetprocessgraphid": {"$gt": ""}}
 
@@ -50,6 +55,7 @@ class Attributes(Store):
         """
         data = self._data
         id, fields = attribute_document(data, attribute, now())
+        fields["statesequence"] = _state_mark(data, attribute.targetid)
         insert_once(data.attributes, id, fields, _what(attribute))
         attribute.attributeid = id
 
@@ -63,6 +69,9 @@ class Attributes(Store):
         added = now()
         given = checked(attributes, list, "attributes")
         made = [attribute_document(data, each, added) for each in given]
+        marks = {id: _state_mark(data, id) for id in {each.targetid for each in given}}
+        for _, fields in made:
+            fields["statesequence"] = marks[fields["targetid"]]
 
         def step(run: Step) -> None:
             for attribute, (id, fields) in zip(given, made):
@@ -170,7 +179,7 @@ class Attributes(Store):
         check_text(process_id, "process_id")
         data.attributes.update_where(
             {"targetid": process_id},
-            {"state": checked_int(state, "state"), "statesequence": data.sequence.next()},
+            {"state": checked_int(state, "state"), "statesequence": _state_mark(data, process_id)},
         )
 
     def remove_attribute_by_id(self, attribute_id: str) -> None:
@@ -274,11 +283,10 @@ class Attributes(Store):
 def attribute_document(
     data: Data, attribute: Attribute, added: datetime
 ) -> tuple[str, dict[str, Any]]:
-    """The id and fields under which an attribute is to be inserted. Raises SchemaError."""
+    """The id and fields of an attribute whose process is new. Raises SchemaError."""
     checked(attribute, Attribute, "attribute")
     check_texts(attributeid=attribute.attributeid, targetid=attribute.targetid, key=attribute.key)
     checked_int(attribute.attributetype, "attributetype")
-    sequence = data.sequence.next()
     fields = {
         "targetid": attribute.targetid,
         "targetcolonyname": attribute.targetcolonyname,
@@ -288,8 +296,8 @@ def attribute_document(
         "key": attribute.key,
         "value": attribute.value,
         "added": added,
-        "statesequence": sequence,
-        "sequence": sequence,
+        "statesequence": _NEW_PROCESS,
+        "sequence": data.sequence.next(),
     }
     id = attribute.attributeid or attribute_id(
         attribute.targetid, attribute.key, attribute.attributetype
@@ -297,11 +305,19 @@ def attribute_document(
     return id, fields
 
 
+def _state_mark(data: Data, target_id: str) -> int:
+    """Return the `statesequence` for an attribute whose state is being set."""
+    process = document_by_id(data.processes, target_id)
+    return _NEW_PROCESS if process is None else ~process["statesequence"]
+
+
 def effective_state(attribute: Document, process: Document | None) -> int:
     """Return the attribute's state, or its process's if that was set later."""
-    decides = attribute
-    if process is not None and process["statesequence"] > attribute["statesequence"]:
-        decides = process
+    decides, mark = attribute, attribute["statesequence"]
+    if process is not None:
+        number = process["statesequence"]
+        if number != ~mark if mark < 0 else number > mark:
+            decides = process
     state: int = decides["state"]
     return state
 
