@@ -1,4 +1,4 @@
-"""A client of a MongoDB database in its own process. It starts its job when stdin gives a line."""
+"""A client of a MongoDB database in its own process. Its job starts with a line on stdin."""
 
 from __future__ import annotations
 
