@@ -185,9 +185,9 @@ class QueryRecorder:
         return self.collection.find_one(filter, sort)
 
 
-def test_timeout_check_reads_only_overdue_processes(adapter):
+def test_timeout_check_reads_only_overdue_processes(adapter, scaled):
     """Most processes are not overdue, including running ones whose wait deadline has passed."""
-    for number in range(600):
+    for number in range(scaled(600)):
         running(adapter, maxexectime=1000 + number % 3, maxwaittime=5)
         add(adapter, maxwaittime=2000)
     moment = now() + 100 * SECOND
