@@ -145,6 +145,7 @@ def test_initialize_creates_missing_collections_and_indexes(adapter):
     adapter.initialize()
     assert set(db.list_collections()) == set(LAYOUTS)
     assert {each.name for each in db["users"].indexes} == {"name", "id", "colony"}
+    assert adapter.get_cron_by_id("c") is None
     adapter.initialize()
 
 

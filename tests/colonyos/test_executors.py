@@ -428,10 +428,9 @@ def test_requeued_process_keeps_its_queue_position(adapter):
 
 def test_attributes_of_requeued_process_are_pending(adapter, processes):
     adapter.add_executor(executor("e", "1"))
-    processes.put("a", statesequence=2**40)
     adapter.add_attribute(Attribute.create("a", "c", "", 3, "k", "v"))
-    assert adapter.get_attribute("a", "k", 3).state == RUNNING
     processes.put("a")
+    assert adapter.get_attribute("a", "k", 3).state == RUNNING
     adapter.remove_executor_by_name("c", "e")
     assert adapter.get_attribute("a", "k", 3).state == PENDING
 

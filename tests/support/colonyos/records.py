@@ -65,5 +65,6 @@ def empty(adapter: Any) -> None:
     """Delete all documents but the counter of sequence numbers, of which the adapter has a block."""
     for name in LAYOUTS:
         collection = getattr(adapter._data, name)
-        if ids := [id for id in collection if (name, id) != ("security", "sequence")]:
-            collection.delete_many(ids)
+        ids = [id for id in collection if (name, id) != ("security", "sequence")]
+        for at in range(0, len(ids), 100):  # a batch may have a time limit
+            collection.delete_many(ids[at : at + 100])

@@ -73,14 +73,18 @@ class Data:
 
     def __init__(self, db: VelocityDB) -> None:
         self.db = db
-        for name in LAYOUTS:
-            setattr(self, name, db.collection(name))
-        # Empty only if there are no attributes. Outside this process's engine, the length of a
-        # collection costs more than the query that it would save.
-        in_engine = isinstance(db._handle("attributes"), QueryBase)
-        self.possible_attributes: Sized = self.attributes if in_engine else [None]
+        self.open_collections()
         self.sequence = sequence_of(db, self.security)
         self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
+
+    def open_collections(self) -> None:
+        """Get the current handle of each collection."""
+        for name in LAYOUTS:
+            setattr(self, name, self.db.collection(name))
+        # Empty only if there are no attributes. Outside this process's engine, the length of a
+        # collection costs more than the query that it would save.
+        in_engine = isinstance(self.db._handle("attributes"), QueryBase)
+        self.possible_attributes: Sized = self.attributes if in_engine else [None]
 
 
 class Step(Transaction):
@@ -176,8 +180,9 @@ class Store:
 
     def initialize(self) -> None:
         """Create any missing collections and indexes. The constructor already does this."""
-        _ = self._data
+        data = self._data
         self._make_collections()
+        data.open_collections()
 
     @property
     def db(self) -> VelocityDB:
