@@ -15,6 +15,7 @@ import uuid
 
 import pymongo
 
+import velocity
 from examples.sharded.servers import Servers
 
 ADDRESS_VARIABLE = "VELOCITY_TEST_MONGODB"
@@ -43,6 +44,21 @@ def new_database(address=None):
 def drop_database(url) -> None:
     with pymongo.MongoClient(url, timeoutMS=1000 * TIMEOUT) as client:
         client.drop_database(client.get_default_database())
+
+
+def connect_impatiently(url):
+    """Connect with the shortest timeout that the machine allows."""
+    for timeout in (1, 2, 4, 8, 16):
+        with contextlib.suppress(velocity.UnavailableError):
+            return velocity.connect(url, timeout=timeout)
+    return velocity.connect(url, timeout=TIMEOUT)
+
+
+def everything_in(error) -> str:
+    """The text of an error and of all that it is chained to, even if a traceback hides them."""
+    if error is None:
+        return ""
+    return f"{error} {error!r} {everything_in(error.__cause__)} {everything_in(error.__context__)}"
 
 
 def main() -> int:

@@ -130,18 +130,6 @@ class Connection:
             errors.check_write_concern(reply)
             return reply
 
-    def require(self, *actions: str) -> None:
-        """Raise PermissionDeniedError unless the user has these privileges on the database."""
-        if self._url.has_credentials:
-            with self.call():
-                lacking = self._lacking(actions)
-            if lacking:
-                raise privileges.denied(lacking, self.database.name)
-
-    def _lacking(self, actions: tuple[str, ...]) -> list[str]:
-        status = self.client.admin.command("connectionStatus", showPrivileges=True)
-        return privileges.missing(actions, status, self.database.name)
-
     @contextmanager
     def call(self, seconds: float | None = None, *, writes: bool = False) -> Iterator[None]:
         """Limit the time of the driver calls in a block, and translate their errors.
@@ -169,8 +157,10 @@ class Connection:
             # A router may have made attempts of its own before the one that was refused.
             attempts = thread.sent - sent - (0 if self.is_sharded else thread.refused - refused)
             ours = self._translated(error, attempts if writes else 0)
-            # The server's message for a denied command quotes its documents.
-            raise ours from (None if isinstance(ours, PermissionDeniedError) else error)
+            if isinstance(ours, PermissionDeniedError):
+                error.args = ()  # the server's message quotes the command and its documents
+                raise ours from None
+            raise ours from error
         finally:
             thread.is_patient = was_patient
             calls.pop()
@@ -195,7 +185,8 @@ class Connection:
         lacking: list[str] = []
         if len(actions) > 1:
             with suppress(PyMongoError), pymongo.timeout(self.timeout):
-                lacking = self._lacking(actions)
+                status = self.client.admin.command("connectionStatus", showPrivileges=True)
+                lacking = privileges.missing(actions, status, self.database.name)
         return privileges.denied(lacking or actions, self.database.name)
 
     def check_open(self) -> None:

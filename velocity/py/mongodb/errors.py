@@ -19,6 +19,10 @@ from velocity._core.errors import (
 )
 
 TEXT_MAX = 300  # characters of the server's or the driver's message
+LOCKED = (
+    "If a client died during a commit, its documents stay locked for the server's "
+    "transactionLifetimeLimitSeconds"
+)
 
 # The server's error codes.
 BAD_VALUE = 2
@@ -26,6 +30,7 @@ UNAUTHORIZED = 13
 AUTHENTICATION_FAILED = 18
 INDEX_NOT_FOUND = 27
 NAMESPACE_EXISTS = 48
+WRITE_CONFLICT = 112
 VALIDATION_FAILED = 121
 NO_SUCH_TRANSACTION = 251
 LIFETIME_EXCEEDED = 290
@@ -35,7 +40,7 @@ _UNSTORABLE = {15, 171, 10334, 17419, 17420}  # too deep, parallel arrays, too l
 _TRANSACTION_TOO_LARGE = {257, 388}
 # A lock timeout, a write conflict, a snapshot that is too old or unavailable, an aborted
 # transaction, a migration, or outdated routing: a transaction may succeed if it is repeated.
-_CONFLICTS = {24, 112, 239, 246, 249, NO_SUCH_TRANSACTION, 272, LIFETIME_EXCEEDED, 13388}
+_CONFLICTS = {24, WRITE_CONFLICT, 239, 246, 249, NO_SUCH_TRANSACTION, 272, LIFETIME_EXCEEDED, 13388}
 # A server or a shard was unreachable, overloaded, shut down, stepped down or ran out of time, or
 # it lost a cursor.
 _UNAVAILABLE = {
@@ -71,6 +76,8 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
     code, text = _details(error).get("code"), summary(error)
     if _is_aborted(error, code, attempts):
         cause = "is unavailable" if is_unavailable(error) else "aborted the transaction"
+        if code == WRITE_CONFLICT:
+            text = f"another transaction is writing one of its documents. {LOCKED}"
         aborted = AbortedError(f"MongoDB {cause}: {text}", "not-applied")
         aborted.code = code
         return aborted
@@ -80,6 +87,8 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
     in_doubt = attempts > 1 and code not in (DUPLICATE_KEY, VALIDATION_FAILED)
     if in_doubt or code in _CONFLICTS or is_unavailable(error):
         outcome = "unknown" if attempts else "not-applied"
+        if attempts and isinstance(error, (errors.ExecutionTimeout, errors.NetworkTimeout)):
+            text += f". {LOCKED}"
         return UnavailableError(f"MongoDB is unavailable: {text}", outcome)
     if code == UNAUTHORIZED:
         return UnauthorizedError()

@@ -38,7 +38,8 @@ _ADMIN_ROLES = {
     "clusterMonitor": (
         "getParameter", "indexStats", "inprog", "listShards", "replSetGetStatus", "serverStatus",
     ),
-    "clusterManager": ("appendOplogNote", "enableSharding"),
+    "enableSharding": ("enableSharding",),
+    "clusterManager": ("appendOplogNote",),
 }  # fmt: skip
 _ON_DATABASE = {"enableSharding", "indexStats"}.union(*_DATABASE_ROLES.values())
 

@@ -15,7 +15,12 @@ from pymongo.read_concern import ReadConcern
 
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.mongodb.connection import MAJORITY, Connection
-from velocity.py.mongodb.errors import LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION, AbortedError
+from velocity.py.mongodb.errors import (
+    LIFETIME_EXCEEDED,
+    NO_SUCH_TRANSACTION,
+    WRITE_CONFLICT,
+    AbortedError,
+)
 
 # Times in seconds.
 BACKOFF_FIRST, BACKOFF_MAX = 0.002, 0.1
@@ -24,6 +29,7 @@ LIFETIME_MIN = 1.0  # the lowest transactionLifetimeLimitSeconds
 
 DOCUMENTS_PER_TIMEOUT = 500
 EXPIRIES_MAX = 2  # a failover looks like an expiry, so the first is repeated
+_GONE = LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION
 
 
 def time_limit(connection: Connection, documents: int) -> float:
@@ -37,33 +43,36 @@ def run(connection: Connection, work: Callable[[ClientSession], bool], seconds: 
     Raises UnavailableError if no attempt has committed within `seconds`.
     """
     deadline, backoff, expiries = time.monotonic() + seconds, BACKOFF_FIRST, 0
+    conflict = None  # explains more than the timeout that cuts the last attempt short
     with connection.call(math.inf), connection.client.start_session() as session:
         while True:
             began = time.monotonic()
             try:
                 return _attempt(connection, session, work, deadline)
-            except AbortedError as error:
-                now = time.monotonic()
-                is_gone = error.code in (LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION)
-                expiries += is_gone and now - began >= LIFETIME_MIN
-                if expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:
-                    raise _given_up(error, seconds, expiries) from error
             except UnavailableError as error:
-                if expiries and error.outcome == "not-applied":
-                    raise _given_up(error, seconds, expiries) from error
-                raise
+                if error.outcome != "not-applied":
+                    raise
+                now, is_aborted = time.monotonic(), isinstance(error, AbortedError)
+                code = getattr(error, "code", None)
+                expiries += code in _GONE and now - began >= LIFETIME_MIN
+                conflict = error if code == WRITE_CONFLICT else conflict
+                if not is_aborted or expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:
+                    raise _given_up(conflict or error, seconds, expiries) from error
             time.sleep(random.uniform(0, backoff))
             backoff = min(2 * backoff, BACKOFF_MAX)
 
 
-def _given_up(error: UnavailableError, seconds: float, expiries: int) -> UnavailableError:
+def _given_up(cause: UnavailableError, seconds: float, expiries: int) -> UnavailableError:
     if expiries:
         message = (
             "MongoDB aborted the transaction, which must commit within the server's "
             "transactionLifetimeLimitSeconds. Write fewer documents at once, or raise that limit"
         )
     else:
-        message = f"the write did not commit within {seconds:.3g} s. {error}"
+        message = (
+            f"the write did not commit within {seconds:.3g} s, a limit that is proportional to the "
+            f"timeout of velocity.connect. {cause}"
+        )
     return UnavailableError(message, "not-applied")
 
 

@@ -80,13 +80,15 @@ def parse(url: str) -> Url:
     credentials, hosts, database, query = parts.groups()
     if not url.isprintable():
         raise _invalid("it must have only printable characters. Remove any line break")
+    if "@" in database + query:  # the hosts could be a part of the password
+        raise _invalid(f"@ must occur only after the credentials. {_ESCAPE}")
     if not all(map(_HOST.fullmatch, hosts.split(","))):
         raise _invalid(f"expected mongodb://[USER:PASSWORD@]HOST[:PORT]/DATABASE. {_ESCAPE}")
     name = unquote_plus(database)
     if not _DATABASE.fullmatch(name) or len(name.encode()) > DATABASE_MAX:
         raise _invalid(
             f"it must name a database, as in mongodb://host/database, with at most {DATABASE_MAX} "
-            f"letters, digits, _ and -{f'. {_ESCAPE}' if '@' in database + query else ''}"
+            "letters, digits, _ and -"
         )
     settings = _options(query) | ({} if credentials is None else _credentials(credentials))
     if "tlsCertificateKeyFile" in settings:
@@ -108,7 +110,7 @@ def _options(query: str) -> dict[str, str]:
         given, *values = pair.split("=")
         name = _NAMES.get(given.lower())
         if name is None:
-            may_be_secret = "@" in query or _KEY_PASSWORD in options or _PROPERTIES in options
+            may_be_secret = _KEY_PASSWORD in options or _PROPERTIES in options
             shown = "" if may_be_secret or not (values and given.isalnum()) else f" {given!r:.60}"
             hint = did_you_mean(given, _NAMES.values()) or (f". {_ESCAPE}" if may_be_secret else "")
             raise _invalid(f"unknown option{shown}{hint}")
