@@ -18,6 +18,7 @@ MISPLACED = [
     "backup -d shop URL", "import -d shop URL", "export -d shop -o URL", "count -d shop URL",
     "scan -d shop users --limit URL", "export -d shop --format URL", "cluster URL",
     "bench --connect URL", "serve --connect URL", "verify --connect URL", "stats --connect URL",
+    "copy shop URL", "copy URL shop", "copy shop new URL",
 ]  # fmt: skip
 # None of them is valid, so no command opens a connection.
 URLS = [
@@ -57,6 +58,8 @@ def test_errors_do_not_show_a_password(line, capsys):
 def test_a_url_does_not_become_a_directory(capsys):
     assert main(["put", "-d", URLS[0], "users", "ada", "{}"]) == 2
     assert "Pass it to --connect" in capsys.readouterr().err
+    for url in [*URLS, "mongodb//localhost/shop", "mongodb:localhost/shop"]:
+        assert main(["copy", "shop", url]) == 2
     assert os.listdir() == ["shop"]
 
 

@@ -19,7 +19,7 @@ from velocity.py.wire.addresses import UNIX
 TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
 
 # A URL, also a mistyped one, anything with credentials, or HOST:PORT.
-_ADDRESS = re.compile(r"unix:|[\w+.-]*:/|[^/]*:.*@|[^/]*:\d+$")
+_ADDRESS = re.compile(r"unix:|[\w+.-]*:/|mongodb(\+srv)?(:|//)|[^./].*:.*@|[^/]*:\d+$")
 
 
 def is_address(place: object) -> bool:
@@ -51,7 +51,9 @@ def opened(role: str, place: Any) -> AbstractContextManager[VelocityDB]:
     if not isinstance(place, (str, os.PathLike)):
         kind = type(place).__name__
         raise ConfigError(f"{role} must be a database, a path or an address, got {kind}")
-    return open(place, storage_mode="persistent", read_only=role == "source")
+    if role == "source":
+        return open(place, read_only=True)
+    return open(place, storage_mode="persistent")
 
 
 def cluster_id(db: VelocityDB) -> str | None:

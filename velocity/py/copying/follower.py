@@ -21,7 +21,7 @@ logger = logging.getLogger("velocity")
 POLL = 0.05
 CATALOG_POLL = 1.0
 QUIET = 0.25  # without a write, before the source counts as stopped; above its `flush_interval`
-LATE = 60.0  # a write this long after the stop cannot be explained by clock skew
+LATE = 60.0  # a write this long after the stop is not part of the backlog, despite clock skew
 
 FINAL_ROUNDS = 8  # that may still find changes, once the backlog is applied
 
@@ -38,8 +38,9 @@ class Follower:
             if not self._round("following") and not self._is_scanning:
                 time.sleep(POLL)
         late, rounds = time.time_ns() + int(LATE * 1e9), 0
-        while rounds < FINAL_ROUNDS and all(each.newest < late for each in self._mirrors):
-            if not self._has_backlog:
+        while rounds < FINAL_ROUNDS:
+            has_backlog = any(each.is_behind and each.newest < late for each in self._mirrors)
+            if not has_backlog and not self._is_scanning:
                 rounds += 1
                 time.sleep(QUIET)
             self._job.refresh_source()
@@ -56,10 +57,6 @@ class Follower:
     @property
     def _is_scanning(self) -> bool:
         return any(each.phase for each in self._mirrors)
-
-    @property
-    def _has_backlog(self) -> bool:
-        return any(each.phase or each.is_behind for each in self._mirrors)
 
     def _round(self, phase: CopyPhase) -> bool:
         """Continue one pass, and apply all changes. Return whether the source has changed."""

@@ -130,7 +130,8 @@ class Job:
             checks.check_documents(source, self.target)
             checks.warn_of_level(self.target, name, wanted[name])
         self.marker.claim(list(sources))
-        if MARKER in self.source:  # two addresses of one server cannot be recognized earlier
+        self.refresh_source()
+        if self.marker.is_in(self.source):  # two addresses of one server
             self.marker.remove()
             raise same_database()
         self._owned.update(sources)
@@ -187,6 +188,7 @@ class Job:
                     raise not_verified(mirror.source.name, str(error), follow=False)
                 mirror.start_pass("copying")  # evolve may have rewritten documents
                 self._copy(mirror)
+        self.refresh_source()
         for name, mirror in self.mirrors.items():
             mirror.start_pass("verifying")
             while mirror.phase:

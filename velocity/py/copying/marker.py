@@ -25,7 +25,7 @@ class Marker:
 
     def sources(self) -> dict[str, str]:
         """Return the source of each collection that has an unfinished copy."""
-        return {name: fields["source"] for name, fields in self._entries().items()}
+        return {name: fields["source"] for name, fields in _entries(self._target).items()}
 
     @property
     def can_shard(self) -> bool:
@@ -44,13 +44,17 @@ class Marker:
 
     def check(self) -> None:
         """Raise ConflictError unless this run still has all its collections."""
-        entries = self._entries()
+        entries = _entries(self._target)
         for name in sorted(self._claimed):
             if entries.get(name, {}).get("run") != self._run:
                 raise ConflictError(
                     f"another copy has taken over collection {name!r} of the target. Run only one "
                     "copy of a collection at a time"
                 )
+
+    def is_in(self, db: VelocityDB) -> bool:
+        """Whether a database has this run's claims, and so is the target."""
+        return any(each["run"] == self._run for each in _entries(db).values())
 
     def release(self, name: str) -> None:
         self._target[MARKER].delete(name)
@@ -59,18 +63,17 @@ class Marker:
     def remove(self) -> None:
         """Make the copy durable, and then release all its collections in one step."""
         self._flush()
-        if self._entries().keys() - self._claimed:
+        if _entries(self._target).keys() - self._claimed:
             self._target[MARKER].delete_many(self._claimed)
         else:
             with suppress(NotFoundError):
                 self._target.drop_collection(MARKER)
         self._flush()
 
-    def _entries(self) -> dict[str, dict[str, str]]:
-        if MARKER not in self._target:
-            return {}
-        return {each.id: each.to_dict() for each in self._target[MARKER].scan()}
-
     def _flush(self) -> None:
         with suppress(PermissionDeniedError):  # requires the admin role
             self._target.flush()
+
+
+def _entries(db: VelocityDB) -> dict[str, dict[str, str]]:
+    return {each.id: each.to_dict() for each in db[MARKER].scan()} if MARKER in db else {}

@@ -1,0 +1,72 @@
+"""velocity.copy to and from MongoDB."""
+
+from __future__ import annotations
+
+import pytest
+
+import velocity
+from support.copying import check_kills, check_live_move, contents, fill, follow
+from support.mongodb import TIMEOUT, new_database
+
+
+@pytest.fixture
+def embedded():
+    with velocity.open() as db:
+        yield db
+
+
+def test_a_round_trip(embedded, db, url, tmp_path):
+    fill(embedded)
+    velocity.copy(embedded, url, unsharded=["users"])
+    assert contents(db) == contents(embedded)
+    assert db["things"]._sharded and not db["users"]._sharded
+    with pytest.raises(velocity.UniqueError):
+        db["users"].put("other", {"seat": 1})
+    velocity.copy(url, tmp_path)
+    with velocity.open(tmp_path) as back:
+        assert contents(back) == contents(embedded)
+    with pytest.raises(velocity.ConfigError, match="must be different databases"):
+        velocity.copy(url, url.replace("127.0.0.1", "localhost"), overwrite=True)
+
+
+def test_what_mongodb_cannot_hold_is_rejected_first(embedded, db):
+    embedded.create_collection("a").put("a", {})
+    text = {"fields": {"body": {"type": "string", "fulltext": True}}}
+    notes = embedded.create_collection("notes", text)
+    with pytest.raises(velocity.ConfigError, match="full-text index on 'body'.*evolve"):
+        velocity.copy(embedded, db)
+    notes.evolve(None)
+    notes.put("large", {"x": [None] * 2_000_000})
+    with pytest.raises(velocity.ConfigError, match="'large' must take at most"):
+        velocity.copy(embedded, db)
+    assert db._backend.connection.database.list_collection_names() == []
+
+
+def test_a_cut_over_keeps_a_collection_unsharded(db):
+    jobs = db.create_collection("jobs", shard=False)
+    jobs.put_many([("a", {}), ("b", {})])
+
+    def change():
+        jobs.delete("a")
+        jobs.update("b", {"n": 1}, ttl=24 * 3600)
+        target["jobs"].put("extra", {})
+
+    with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as target:
+        follow(db, target, change)
+        assert contents(target) == contents(db) and not target["jobs"]._sharded
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("direction", ["in", "out"])
+def test_a_live_move(embedded, db, direction):
+    check_live_move(*((embedded, db) if direction == "in" else (db, embedded)))
+
+
+@pytest.mark.slow
+def test_resuming_after_kills(db, url, tmp_path):
+    with velocity.open(tmp_path) as source:
+        fill(source)
+        source.create_collection("wide").put_many((f"w{n}", {"n": n}) for n in range(10_000))
+        source.flush()
+        check_kills(source, tmp_path, url, 3, 0.3)
+        assert contents(db) == contents(source)
