@@ -27,6 +27,7 @@ def state(db):
         name: (
             db[name].schema,
             db[name].consistency,
+            db[name]._sharded,
             [(each.name, each.fields, each.unique, each.where) for each in db[name].indexes],
             [(each.id, each.version, each._times, repr(each.fields)) for each in db[name].scan()],
         )
@@ -60,6 +61,7 @@ def test_a_backup_keeps_definitions_versions_and_times(db, tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["full.vdb"]
     with restored(tmp_path / "full.vdb") as copy:
         assert state(copy) == state(db)
+        assert (copy["users"]._sharded, copy["odd"]._sharded) == (True, False)
         with pytest.raises(velocity.UniqueError):
             copy["users"].put("other", {"email": "new"})
 

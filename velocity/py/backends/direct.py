@@ -13,6 +13,7 @@ from velocity._core.document import Document
 from velocity._core.engine import ColumnsBase, monitored_query
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
+from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
 from velocity.py.embedded.search.index import search
 from velocity.py.embedded.watch import MakeEvent
@@ -41,6 +42,10 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> Any:
         return self._backend.change_reader(self, since, position, filter, make)
+
+    @property
+    def _sharded(self) -> bool:
+        return bool(read_metadata(self).get("shard", True))
 
     def _sibling(self, name: str) -> Collection:
         sibling: Collection = self._backend.sibling(name)

@@ -5,7 +5,8 @@ dictionary, and a document body (docs/internals/formats.md), so it can hold any 
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
 
-A missing key means that there is no schema or index. Unknown keys are preserved.
+A missing key means that there is no schema or index. Unknown keys are preserved. In a backup of a
+sharded database, and after its restore, a collection from a single shard has `"shard": False`.
 """
 
 from __future__ import annotations

@@ -81,7 +81,7 @@ class _Backup:
             self._catch_up(start, end)
             state = end
         for definition in state.definitions.values():
-            self._stage.define(definition.number, _metadata(definition))
+            self._stage.define(definition.number, _metadata(definition, self._connection))
         self._progress(self._count)
 
     def _checkpoint(self) -> _Checkpoint:
@@ -171,7 +171,9 @@ class _Backup:
                 self._stage.load(end.definitions[name].number, make_documents([record]))
 
 
-def _metadata(definition: Definition) -> bytes:
+def _metadata(definition: Definition, connection: Connection) -> bytes:
     """If `evolve` was applying defaults, the restored database finishes that when it opens."""
     metadata = unpack(packed_definition(definition.unpacked))
+    if connection.is_sharded and not definition.sharded:
+        metadata["shard"] = False
     return pack(metadata | ({"filling": True} if definition.unpacked.get(FILLING) else {}))
