@@ -27,18 +27,20 @@ def current_sequence(connection: Connection) -> int:
     get higher numbers.
     """
     tick = _visit_shards(connection)
-    nudge(connection)
+    nudge(connection, tick)
     return before(tick + 1).sequence
 
 
-def nudge(connection: Connection) -> int:
-    """Make every shard commit an oplog entry after the latest time that this client has seen.
+def nudge(connection: Connection, tick: int) -> int:
+    """Make every server commit an oplog entry after a tick that this client has seen.
 
-    Return the tick after that.
+    Return the latest tick after that.
     """
     if connection not in _unprivileged:
         try:
-            return _append_note(connection)
+            latest = _append_note(connection)
+            # A note does not reach a dedicated config server, which also delays changes.
+            return _visit_shards(connection, tick + 1) if connection.is_sharded else latest
         except PermissionDeniedError:
             _unprivileged.add(connection)
         except RejectedError:

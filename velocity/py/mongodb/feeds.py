@@ -198,7 +198,7 @@ class Feed:
         elif self._connection.is_sharded:
             written = self._latest_tick > self._nudged_tick
             if now - self._advanced >= (NUDGE_INTERVAL_MIN if written else NUDGE_INTERVAL_MAX):
-                self._nudged_tick = clock.nudge(self._connection)
+                self._nudged_tick = clock.nudge(self._connection, self._latest_tick)
                 self._advanced = time.monotonic()
 
     def _advance(self, change: Change | None, tick: int) -> None:

@@ -20,7 +20,7 @@ from velocity.py.mongodb.changes import BATCH, HISTORY_LOST, is_probe
 from velocity.py.mongodb.clock import nudge
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.layout import Stored, decode_record
-from velocity.py.mongodb.sequences import time_of_token
+from velocity.py.mongodb.sequences import tick_of, time_of_token
 
 POLL_MS = 100
 _HISTORY_LOST = HISTORY_LOST | {47}  # NoMatchingDocument: a pre-image is missing
@@ -70,7 +70,7 @@ def _events(
 ) -> Iterator[Stored]:
     """Yield the writes from `start` until every transaction that committed by `end` is logged."""
     stop = _after_commits(connection, stored_names, end) if connection.is_sharded else end
-    nudge(connection)
+    nudge(connection, tick_of(stop))
     pipeline: list[Stored] = [
         {"$match": {"ns.coll": {"$in": stored_names}, "operationType": {"$in": _WRITES}}},
         {"$project": dict.fromkeys(_KEPT, 1)},
