@@ -23,6 +23,10 @@ LOCKED = (
     "If a client died during a commit, its documents stay locked for the server's "
     "transactionLifetimeLimitSeconds"
 )
+_SIZE = (
+    "it must be at most 16 MiB as BSON, including its id and about 100 bytes of metadata. Split it "
+    "into several documents"
+)
 
 # The server's error codes.
 BAD_VALUE = 2
@@ -36,7 +40,8 @@ NO_SUCH_TRANSACTION = 251
 LIFETIME_EXCEEDED = 290
 DUPLICATE_KEY = 11000
 INTERRUPTED = 11601
-_UNSTORABLE = {15, 171, 10334, 17419, 17420}  # too deep, parallel arrays, too large
+_UNSTORABLE = {15, 171}  # too deep, parallel arrays
+_TOO_LARGE = {10334, 17419, 17420}
 _TRANSACTION_TOO_LARGE = {257, 388}
 # A lock timeout, a write conflict, a snapshot that is too old or unavailable, an aborted
 # transaction, a migration, or outdated routing: a transaction may succeed if it is repeated.
@@ -72,7 +77,7 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
     `attempts` is the number of times that a command which changes data may have been executed.
     """
     if isinstance(error, BSONError):
-        return _unstorable(summary(error))
+        return _unstorable(_SIZE if isinstance(error, errors.DocumentTooLarge) else summary(error))
     code, text = _details(error).get("code"), summary(error)
     if _is_aborted(error, code, attempts):
         cause = "is unavailable" if is_unavailable(error) else "aborted the transaction"
@@ -97,8 +102,8 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
             "authentication with MongoDB failed. Check the user and the password in the URL. If "
             "the user is defined in another database, name that one, as in ?authSource=admin"
         )
-    if code in _UNSTORABLE:
-        return _unstorable(text)
+    if code in _UNSTORABLE | _TOO_LARGE:
+        return _unstorable(_SIZE if code in _TOO_LARGE else text)
     if code in _TRANSACTION_TOO_LARGE:
         text = (
             "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
