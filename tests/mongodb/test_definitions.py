@@ -184,6 +184,20 @@ def test_clients_that_create_one_collection_at_once_share_it(db, other, server):
     assert set(server.list_collection_names()) == {CATALOG, db["c"]._source.definition.stored_name}
 
 
+def test_clients_that_change_one_definition_at_once_all_succeed(url, db):
+    db.create_collection("c").put("a", {"n": 1})
+
+    def change(me):
+        with velocity.connect(url, timeout=TIMEOUT) as client:
+            client["c"].evolve(STRICT) if me == 0 else client["c"].create_index("n", unique=True)
+
+    run_threads(change, 3)
+    assert (db["c"].schema, contents(db["c"])) == (STRICT, {"a": {"n": 1, "tag": "new"}})
+    assert len(db["c"].indexes) == len(stored_indexes(db["c"])) == 1
+    with pytest.raises(UniqueError):
+        db["c"].put("b", {"n": 1})
+
+
 def test_the_slower_of_two_creators_fails_and_leaves_nothing(db, other, server):
     def create_first():
         other.create_collection("c", shard=False).put("a", {})

@@ -123,14 +123,14 @@ def compare(clients, seed, count, shard):
 
 @pytest.mark.parametrize("seed, shard", [(0, True), (1, False)])
 def test_a_short_history_agrees_with_the_embedded_engine(db, other, seed, shard):
-    errors = compare([db, other], seed, 120, shard)
-    assert errors[velocity.UniqueError] and errors[velocity.SchemaError]
+    assert compare([db, other], seed, 120, shard)[velocity.UniqueError]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed, shard", [(2, True), (3, False), (4, False)])
 def test_a_long_history_agrees_with_the_embedded_engine(db, other, seed, shard):
-    compare([db, other], seed, 600, shard)
+    errors = compare([db, other], seed, 600, shard)
+    assert errors[velocity.UniqueError] and errors[velocity.SchemaError]
 
 
 def test_values_are_duplicates_exactly_if_they_are_in_the_embedded_engine(db):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Iterable
 from typing import Any
 
@@ -15,7 +16,11 @@ from velocity.py.records.index_info import IndexDefinition
 
 TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
 TOMBSTONE_ATTEMPTS = 100
-UUID_MISMATCH = 361  # the server's error code
+CONFLICT_PAUSE = 0.05  # seconds
+
+# The server's error codes.
+CONFLICTING_OPERATION = 117  # another client is altering the collection
+UUID_MISMATCH = 361
 
 
 def create_documents(connection: Connection, definition: Definition) -> None:
@@ -113,10 +118,15 @@ def _run(
     connection: Connection, command: dict[str, Any], tolerated: int = 0, admin: bool = False
 ) -> bool:
     """Run a command. Return False if it fails with the tolerated error code."""
-    try:
-        connection.command(command, max(connection.timeout, TIMEOUT_MIN), admin)
-    except RejectedError as error:
-        if error.code != tolerated:
-            raise
-        return False
-    return True
+    seconds = max(connection.timeout, TIMEOUT_MIN)
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            connection.command(command, seconds, admin)
+            return True
+        except RejectedError as error:
+            if error.code == tolerated:
+                return False
+            if error.code != CONFLICTING_OPERATION or time.monotonic() > deadline:
+                raise
+        time.sleep(CONFLICT_PAUSE)
