@@ -13,7 +13,7 @@ import pytest
 import velocity
 from support.copying import MARKER, ODD, churn, contents, documents, fill, interrupt
 from velocity._core.engine import make_documents
-from velocity.py.copying import mirror, writer
+from velocity.py.copying import mirror, pages, writer
 
 
 @pytest.fixture
@@ -52,7 +52,8 @@ def test_progress(source, target, monkeypatch):
     states = []
     velocity.copy(source, target, collections=["things"], progress=states.append)
     assert [(each.phase, each.documents, each.total) for each in states] == [
-        (phase, count, 6) for phase in ("copying", "verifying") for count in (1, 2, 3, 4, 5, 6, 6)
+        *(("copying", count, 6) for count in (1, 2, 3, 4, 5, 6, 6)),
+        *(("verifying", count, 6) for count in (6, 6)),
     ]
     assert documents(target["things"]) == documents(source["things"])
 
@@ -223,6 +224,32 @@ def test_verification_finds_a_difference(source, target, kind):
         velocity.copy(source, target, progress=inject)
     assert velocity.copy(source, target).written == 1
     assert contents(target) == contents(source)
+
+
+@pytest.mark.parametrize("id", ["000", "003", "004", "011", "012", "099", "100"])
+def test_verification_finds_a_difference_on_any_page(target, id, monkeypatch):
+    monkeypatch.setattr(pages, "PAGE_FIRST", 4)
+
+    def inject(state):
+        if state.phase == "copying":
+            target["a"].put(id, {})
+
+    with velocity.open() as source:
+        source.create_collection("a").put_many((f"{n:03}", {}) for n in range(100))
+        with pytest.raises(velocity.ConflictError, match=f"document '{id}'"):
+            velocity.copy(source, target, progress=inject)
+        assert velocity.copy(source, target) == velocity.CopyReport(["a"], 100, 1)
+
+
+def test_documents_at_the_limits(target):
+    deep = {}
+    for _ in range(126):
+        deep = {"a": deep}
+    with velocity.open() as source:
+        source.create_collection("a").put_many(
+            [("deep", deep), ("z", {"x": bytes((16 << 20) - 32)})]
+        )
+        assert velocity.copy(source, target).documents == 2
 
 
 @pytest.mark.parametrize(

@@ -192,7 +192,7 @@ class Job:
         for name, mirror in self.mirrors.items():
             mirror.start_pass("verifying")
             while mirror.phase:
-                if differences := self.step(mirror, mirror.verify_step):
+                if differences := self.step(mirror, partial(mirror.verify_step, self.pool)):
                     raise not_verified(name, differences, follow=False)
 
     def _copy(self, mirror: Mirror) -> None:

@@ -14,18 +14,19 @@ import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import Executor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
 from velocity.py.copying.comparison import Comparison, Pair, pairs
 from velocity.py.copying.definitions import Definition, redefine
+from velocity.py.copying.pages import after, equal_runs
 from velocity.py.copying.writer import IN_FLIGHT, BatchWriter, Sizes, deletion, read_batches, store
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.copying import CopyPhase
 
-STEP = 1.0  # seconds of a pass, between which changes are applied
+STEP = 2.0  # seconds of a pass, between which changes are applied
 EVENTS_MAX = 10_000  # taken from one stream at a time
 PENDING_MAX = 50_000  # ids; beyond that, another pass finds them again
 
@@ -94,7 +95,7 @@ class Mirror:
     def step(self, pool: Executor) -> None:
         """Continue the pass, and write the differences that it finds."""
         difference, written = self._comparison.difference, 0
-        span = _Span(self)
+        span = _Span(self, pool)
         with BatchWriter(self.target, pool, 1 if self.definition.has_unique else IN_FLIGHT) as out:
             for id, original, copy in span:
                 if original is None or copy is None or difference(original, copy):
@@ -106,9 +107,9 @@ class Mirror:
             self.changed, self._repeats = {}, True
         self._advance(span)
 
-    def verify_step(self) -> str:
+    def verify_step(self, pool: Executor) -> str:
         """Continue the pass without writing. Return a description of its differences."""
-        span = _Span(self)
+        span = _Span(self, pool)
         found = self._comparison.differences(iter(span))
         self._advance(span)
         return found
@@ -176,24 +177,31 @@ class Mirror:
 
 
 class _Span:
-    """The pairs of one step.
+    """The pairs of one step, without a leading run that is known to be equal.
 
     Attributes:
-        documents: The number of source documents among them.
+        documents: The number of source documents in the step.
         rest: The position of the next step, or None at the end of the collections.
     """
 
-    def __init__(self, mirror: Mirror) -> None:
-        self._pairs = pairs(mirror.source, mirror.target, mirror._position)
+    def __init__(self, mirror: Mirror, pool: Executor) -> None:
+        self._ends, self._start, self._pool = (mirror.source, mirror.target), mirror._position, pool
         self.documents = 0
         self.rest: bytes | None = None
 
     def __iter__(self) -> Iterator[Pair]:
-        deadline = None
-        for pair in self._pairs:
+        start, deadline = self._start, time.monotonic() + STEP
+        with closing(equal_runs(*self._ends, start, self._pool)) as runs:
+            for count, start in runs:
+                self.documents += count
+                if time.monotonic() >= deadline:
+                    self.rest = start
+                    return
+        deadline = 0.0  # from the first pair, so that a step is worth its round trips
+        for pair in pairs(*self._ends, start):
             yield pair
             self.documents += pair[1] is not None
             deadline = deadline or time.monotonic() + STEP
             if time.monotonic() >= deadline:
-                self.rest = pair[0].encode() + b"\0"
+                self.rest = after(pair[0])
                 return
