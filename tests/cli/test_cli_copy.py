@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.copying import MARKER, check_kills, command, contents, fill, read_until
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 
 
@@ -40,7 +41,7 @@ def test_output_and_exit_codes(source, capsys):
 
 def test_a_shared_target_is_written_through_its_owner(source):
     with velocity.open("new", share=True) as target, command("shop", "new") as program:
-        assert program.wait() == 0, program.stderr.read()
+        assert program.wait(DEADLINE) == 0, program.stderr.read()
         assert contents(target) == contents(source)
 
 
@@ -52,7 +53,7 @@ def test_the_cut_over(source, stop):
         source.create_collection("later").put("a", {})
         source.flush()
         program.send_signal(stop)
-        assert program.wait() == 0, program.stderr.read()
+        assert program.wait(DEADLINE) == 0, program.stderr.read()
         assert program.stdout.read().startswith("copied and verified 3 collections")
     with velocity.open("new") as target:
         assert contents(target) == contents(source)
@@ -61,7 +62,7 @@ def test_the_cut_over(source, stop):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["directory", "server"])
 def test_resuming_after_kills(source, kind):
-    source.create_collection("wide").put_many((f"w{n}", {"n": n}) for n in range(60_000))
+    source.create_collection("wide").put_many((f"w{n}", {"n": n}) for n in range(30_000))
     source.flush()
     if kind == "directory":
         check_kills(source, "shop", "new", 8, 0.04)

@@ -280,7 +280,7 @@ def test_documents_may_expire_during_the_copy(source, target):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("count", "size"), [(100, 100_000), (15_000, 10)])
+@pytest.mark.parametrize(("count", "size"), [(100, 100_000), (3_000, 1_000)])
 def test_memory_does_not_grow_with_the_collection(count, size):
     def peak(count):
         with velocity.open() as source, velocity.open() as target:

@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 from support.copying import MARKER, check_live_move, churn, contents, fill, follow
-from velocity.py.copying import follower, mirror, writer
+from velocity.py.copying import follower, job, mirror, writer
 
 
 @pytest.fixture(autouse=True)
@@ -37,6 +37,27 @@ def test_a_live_move_between_servers(target):
             with velocity.connect(*one.addresses, timeout=60) as source:
                 with velocity.connect(*other.addresses, timeout=60) as client:
                     check_live_move(source, client)
+
+
+@pytest.mark.slow
+def test_a_restart_of_the_target_server(source, target, tmp_path, caplog, monkeypatch):
+    address = f"unix:{tmp_path}/socket"
+    servers = [velocity.serve(target, address)]
+
+    def change():
+        servers[0].close()
+        source["users"].delete("u1")
+
+    def restart(record):
+        if len(servers) == 1 and record.getMessage().startswith("retrying"):
+            servers.append(velocity.serve(target, address))
+        return True
+
+    monkeypatch.setattr(job, "RETRY_PAUSES", [0.01] * 100)
+    monkeypatch.setattr(caplog.handler, "filters", [restart])
+    with velocity.connect(address, timeout=5) as client:
+        follow(source, client, change)
+    assert len(servers) == 2 and contents(target) == contents(source)
 
 
 def test_a_stop_before_the_start_still_copies_everything(source, target):

@@ -133,7 +133,7 @@ def following(source, target):
 
         def wait_for(condition):
             eventually(lambda: copying.done() or condition(states), every=0.05)
-            assert not copying.done(), copying.result()
+            assert not copying.done(), copying.result(0)
 
         try:
             yield wait_for
@@ -178,11 +178,11 @@ def check_kills(source, source_place, target_place, rounds: int, step: float) ->
             with suppress(subprocess.TimeoutExpired):
                 program.wait(number * step)
             program.kill()
-            assert program.wait() == -signal.SIGKILL, program.stderr.read()
+            assert program.wait(DEADLINE) == -signal.SIGKILL, program.stderr.read()
         for _ in range(10):
             churn(source, rng)
         source["wide"].delete(f"w{rng.randrange(100)}")
         source["wide"].put(f"w{rng.randrange(100)}", {"round": number})
         source.flush()
     with command(source_place, target_place) as program:
-        assert program.wait() == 0, program.stderr.read()
+        assert program.wait(DEADLINE) == 0, program.stderr.read()

@@ -160,7 +160,7 @@ def test_signatures_of_collection_methods(name):
 
 def test_signature_of_create_collection():
     given = parameters(velocity.VelocityDB.create_collection)
-    assert given == ["self", "name", "schema", "*", "consistency", "if_not_exists"]
+    assert given == ["self", "name", "schema", "*", "consistency", "if_not_exists", "shard"]
 
 
 # --- stubs ------------------------------------------------------------------------------------

@@ -287,7 +287,8 @@ class NodeBackend(EmbeddedBackend):
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         part = collection._backend
-        (super() if part is self else part).load(collection, documents)
+        load = super().load if part is self else part.load
+        load(collection, documents)
 
     def intercept(self, call: Call) -> Any:
         if call.method.name not in ("batch", "transact"):

@@ -14,7 +14,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.copying.comparison import Comparison, pairs
 from velocity.py.copying.definitions import Definition
-from velocity.py.copying.endpoints import cluster_id, is_node_directory, location, same_database
+from velocity.py.copying.endpoints import is_node, is_node_directory, location, same_database
 from velocity.py.copying.marker import MARKER
 from velocity.py.copying.options import Options
 from velocity.py.records.enums import Consistency
@@ -66,7 +66,7 @@ def check_names(names: list[str], unfinished: list[str], options: Options) -> No
 
 def keeps_modified(target: VelocityDB, definition: Definition) -> bool:
     """In an eventual collection, the modification time is each node's clock for last write wins."""
-    return definition.level is not Consistency.EVENTUAL or not cluster_id(target)
+    return definition.level is not Consistency.EVENTUAL or not is_node(target)
 
 
 def check_definition(target: VelocityDB, name: str, definition: Definition) -> None:
@@ -83,7 +83,7 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
             f"collection {name!r} has a unique index, which an eventual collection of a cluster "
             f"cannot have. Pass consistency='strong', {_EXCLUDE}"
         )
-    if definition.has_unique and not (target.capabilities.unique_indexes or cluster_id(target)):
+    if definition.has_unique and not (target.capabilities.unique_indexes or is_node(target)):
         raise ConfigError(
             f"collection {name!r} has a unique index, and the target does not support unique "
             f"indexes. Drop the index in the source, {_EXCLUDE}"
@@ -138,7 +138,7 @@ def warn_of_level(target: VelocityDB, name: str, definition: Definition) -> None
             "modification times to its documents",
             name,
         )
-    elif definition.level is Consistency.LOCAL and cluster_id(target):
+    elif definition.level is Consistency.LOCAL and is_node(target):
         logger.warning(
             "collection %r has consistency level 'local', so it is copied to one node only. To "
             "replicate it, copy with consistency='strong'",

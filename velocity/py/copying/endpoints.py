@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from contextlib import AbstractContextManager, nullcontext
+import time
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from velocity._core.errors import ConfigError
+from velocity._core.errors import ConfigError, PermissionDeniedError, QueryError
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
@@ -17,6 +18,7 @@ from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
 
 TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
+FORMING, POLL = 5.0, 0.02  # seconds; the first leader of a new cluster chooses its id
 
 # A URL, also a mistyped one, anything with credentials, or HOST:PORT.
 _ADDRESS = re.compile(r"unix:|[\w+.-]*:/|mongodb(\+srv)?(:|//)|[^./].*:.*@|[^/]*:\d+$")
@@ -56,19 +58,30 @@ def opened(role: str, place: Any) -> AbstractContextManager[VelocityDB]:
     return open(place, storage_mode="persistent")
 
 
-def cluster_id(db: VelocityDB) -> str | None:
-    """Return the id of the database's cluster, or None if it is not part of one."""
-    backend: Any = db._backend
+def is_node(db: VelocityDB) -> bool:
+    """Whether the database is a node of a cluster, or a client of one."""
+    backend = db._backend
     if isinstance(backend, RemoteBackend):
         known = backend.pool._cluster.known
-        return known and known.cluster or None
-    return None if db.config.cluster is None else str(backend.node.replica.members.cluster)
+        return known is not None and known.is_node
+    return db.config.cluster is not None
+
+
+def _cluster_id(db: VelocityDB) -> int:
+    """Return the id of a node's cluster, or 0 if it has none or the client may not read it."""
+    backend = db._backend
+    known = backend.pool._cluster.known if isinstance(backend, RemoteBackend) else None
+    id, deadline = known.cluster if known else 0, time.monotonic() + FORMING
+    with suppress(PermissionDeniedError, QueryError):  # an earlier release lacks the call
+        while not id and not (id := db.cluster._ask("number")) and time.monotonic() < deadline:
+            time.sleep(POLL)
+    return id
 
 
 def location(db: VelocityDB) -> str:
     """Return a name that identifies a database across restarts. It has no credentials."""
     backend = db._backend
-    if cluster := cluster_id(db):
+    if is_node(db) and (cluster := _cluster_id(db)):
         return f"cluster {cluster}"
     if isinstance(backend, EmbeddedBackend):
         directory = backend.config.data_dir

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from velocity._core.errors import ConflictError, NotFoundError, PermissionDeniedError
 from velocity.py.api.database import VelocityDB
-from velocity.py.copying.endpoints import cluster_id
+from velocity.py.copying.endpoints import is_node
 
 MARKER = "_velocity_copy"
 
@@ -34,7 +34,7 @@ class Marker:
 
     def claim(self, names: list[str]) -> None:
         """Durably record that this run writes to these collections."""
-        level = "strong" if cluster_id(self._target) else None  # a run may resume on another node
+        level = "strong" if is_node(self._target) else None  # a run may resume on another node
         marker = self._target.create_collection(
             MARKER, consistency=level, if_not_exists=True, shard=False
         )

@@ -46,7 +46,7 @@ def add_commands(commands: Any) -> None:
     add = parser.add_argument
     add("source", metavar="FROM", help=f"database to read: {_PLACES}")
     add("target", metavar="TO", help=f"database to write: {_PLACES}")
-    names = {"action": "append", "metavar": "NAME"}
+    names: dict[str, Any] = {"action": "append", "metavar": "NAME"}
     add("-c", "--collection", help="copy only this collection (repeatable)", **names)
     add("--unsharded", help="keep this collection on one shard of MongoDB (repeatable)", **names)
     add(

@@ -119,7 +119,7 @@ class Operations:
         """Store documents with their versions and times. They are split as for EFFECTS."""
         with self._assembled(parts, rest) as (data, cleanup):
             collection = self._collection(named)
-            loaded = "put", self._meta, f"{LOADED}{collection._number}", {}, PART_TTL, None
+            loaded: Op = "put", self._meta, f"{LOADED}{collection._number}", {}, PART_TTL, None
             collection._engine.load(collection, decoded(data)["documents"], [*cleanup, loaded])
 
     @contextmanager
