@@ -277,7 +277,8 @@ def _spellings(value: Any, depth: int = 0) -> list[Any]:
     if depth > DEPTH_MAX:
         return []
     is_object = isinstance(value, Mapping)
-    items = [_spellings(each, depth + 1) for each in (value.values() if is_object else value)]
+    members = value.values() if isinstance(value, Mapping) else value
+    items = [_spellings(each, depth + 1) for each in members]
     orders = math.factorial(min(len(items), SPELLINGS_MAX)) if is_object else 1
     if not 0 < orders * math.prod(map(len, items)) <= SPELLINGS_MAX:
         return []
