@@ -160,8 +160,8 @@ def test_calls_end_when_a_server_is_unresponsive(deployment, url, counters):
         shard.send_signal(signal.SIGSTOP)
         try:
             for future in [pool.submit(call, *handles) for call in calls]:
-                assert isinstance(future.exception(DEADLINE), UnavailableError)
-                print(future.exception(0))
+                error = future.exception(DEADLINE)
+                assert isinstance(error, UnavailableError) and "pool" not in str(error)
         finally:
             shard.send_signal(signal.SIGCONT)
 
@@ -224,7 +224,6 @@ def test_no_write_or_change_is_lost_when_a_shard_is_added_and_its_primary_is_kil
                 writer.result(DEADLINE)
             counters.put("end", {})
             events, outcomes = reader.result(DEADLINE), Counter(load.outcomes)
-            print(Counter(o for o, _ in load.outcomes))
             for id, stored in zip(IDS, counters.get_many(IDS)):
                 assert 0 <= stored["n"] - outcomes["applied", id] <= outcomes["unknown", id]
                 seen = [each.document["n"] for each in events if each.id == id]

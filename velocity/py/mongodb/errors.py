@@ -53,6 +53,8 @@ _UNAVAILABLE = {
     317, 358, 365, 384, 402, 462, 9001, 10107, 11600, INTERRUPTED, 11602, 13435, 13436,
 }  # fmt: skip
 _DETAILS = re.compile(r" ?\(configured timeouts:[^)]*\)|, (Timeout|full error): .*", re.DOTALL)
+# The driver describes the state of its connection pool instead of the cause.
+_NO_RESPONSE = re.compile("^operation cancelled|connection pool paused|Timed out while checking.*")
 
 
 class RejectedError(StorageError):
@@ -162,7 +164,8 @@ def summary(error: Exception) -> str:
         return "a shard did not respond within the timeout, or the operation was killed"
     if isinstance(error, errors.ExecutionTimeout):
         return "the call did not finish within the timeout"
-    return _DETAILS.sub("", details.get("errmsg") or str(error))[:TEXT_MAX].rstrip(". ")
+    text = _DETAILS.sub("", details.get("errmsg") or str(error))[:TEXT_MAX].rstrip(". ")
+    return _NO_RESPONSE.sub("the server does not respond", text)
 
 
 def _details(error: Exception) -> Mapping[str, Any]:
