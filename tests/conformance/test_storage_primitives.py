@@ -45,7 +45,11 @@ def contents(storage):
         pytest.param(lambda c: replace(c, stamps={"a": c.stamps["a"] - 1}), id="rewritten"),
         pytest.param(lambda c: replace(c, stamps={"a": 0}), id="inserted"),
         pytest.param(lambda c: replace(c, stamps={**c.stamps, "b": 1}), id="deleted"),
-        pytest.param(lambda c: replace(c, max_change_count=0), id="change count"),
+        pytest.param(
+            lambda c: replace(c, max_change_count=0),
+            id="change count",
+            marks=pytest.mark.needs("change_count"),
+        ),
         pytest.param(lambda c: replace(c, metadata=c.metadata + b"x"), id="metadata"),
         pytest.param(lambda c: replace(c, number=c.number + 100), id="dropped"),
     ],
@@ -59,6 +63,7 @@ def test_an_unmet_condition_rejects_all_changes(storage, violate):
     assert contents(storage) != before
 
 
+@pytest.mark.needs("change_count")
 def test_a_commit_advances_the_change_count(storage):
     for stamp in (1, time.time_ns() + 10**12):
         before = storage.catalog_entry("first").change_count

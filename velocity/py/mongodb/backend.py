@@ -11,7 +11,7 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity._core.errors import PermissionDeniedError
+from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.api.backend import Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
@@ -22,7 +22,7 @@ from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.embedded.metadata import unpack
 from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import commit, ddl, holders, loading, queries, transactions
+from velocity.py.mongodb import commit, ddl, holders, loading, transactions
 from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin
 from velocity.py.mongodb.catalog import Catalog
 from velocity.py.mongodb.connection import Connection
@@ -136,15 +136,21 @@ class MongoBackend(StorageBackend):
         return [next(documents) if id in found else None for id in ids]
 
     def read_records(self, number: int, ids: Sequence[str]) -> Iterable[Record]:
-        return self.source(number).read(ids)
+        with suppress(NotFoundError):
+            return self.source(number).read(ids)
+        return []
 
     def scan_records(
         self, number: int, low: bytes, high: bytes | None, reverse: bool, limit: int
     ) -> Sequence[Record]:
-        return self.source(number).page(low, high, reverse, limit)
+        with suppress(NotFoundError):
+            return self.source(number).page(low, high, reverse, limit)
+        return []
 
     def count_records(self, number: int, now: int) -> int:
-        return queries.count(self.source(number), {})
+        with suppress(NotFoundError):
+            return self.source(number).count(now)
+        return 0
 
     def find(
         self,
@@ -209,7 +215,10 @@ class MongoBackend(StorageBackend):
         )
 
     def _commit(self, searches: Mapping[int, Searches], changes: Sequence[Change]) -> bool:
-        parts = [(self.source(change.number), change) for change in changes]
+        try:
+            parts = [(self.source(change.number), change) for change in changes]
+        except KeyError:  # a collection does not exist
+            return False
         if any(source.definition.metadata != change.metadata for source, change in parts):
             return False
         return commit.commit(self._stages, parts, searches)

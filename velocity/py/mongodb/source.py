@@ -75,3 +75,8 @@ class Source(NamedTuple):
             order = [("_id", -1 if reverse else 1)]
             found = self.documents.find(query, sort=order, limit=-limit, session=self.session)
             return list(map(decode_record, found))
+
+    def count(self, now: int) -> int:
+        """Return the number of records that are live at a time."""
+        with self.call(math.inf):
+            return self.documents.count_documents(unexpired(now), session=self.session)
