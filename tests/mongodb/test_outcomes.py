@@ -5,6 +5,7 @@ The embedded engine gives the result and the documents of a call that is applied
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 
@@ -13,8 +14,7 @@ import pytest
 import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.mongodb_relay import Fault, Relay, nth
-from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
 from velocity.py.api import bulk
 from velocity.py.mongodb import ddl
@@ -132,11 +132,12 @@ def cut_at_each_command(subject, relay, delivery, outage):
 
 
 def outcomes_of(names, db, url, fault):
-    def work(number):
+    def work(name):
         with Relay(url) as relay:
-            return cut_at_each_command(Subject(db, names[number]), relay, *FAULTS[fault])
+            return cut_at_each_command(Subject(db, name), relay, *FAULTS[fault])
 
-    return dict(zip(names, run_threads(work, len(names))))
+    with ThreadPoolExecutor(len(names)) as pool:  # each waits out dozens of timeouts
+        return dict(zip(names, pool.map(work, names, timeout=5 * DEADLINE)))
 
 
 @pytest.fixture(scope="module", params=[pytest.param("sharded", marks=pytest.mark.slow), "set"])
