@@ -224,3 +224,9 @@ def test_explain_reports_the_stages_that_are_pushed_down(sales, db):
     assert sales.explain(pipeline=[{"$count": "n"}])["pipeline"]["pushed_down"] == ["$count"]
     with pytest.raises(QueryError, match="pipeline cannot be combined with filter"):
         sales.explain({"n": 1}, pipeline=[])
+
+
+def test_an_operator_on_a_path_is_not_a_compound_group_key(sales):
+    for key, wanted in (({"$toUpper": "$shop"}, ["X", "Y"]), ({"$literal": "$shop"}, ["$shop"])):
+        groups = sales.aggregate([{"$group": {"_id": key, "n": {"$sum": 1}}}])
+        assert sorted(each["_id"] for each in groups) == wanted

@@ -72,6 +72,8 @@ def _key_paths(key: Any) -> dict[str, str] | list[str] | None:
         return None if path is None else [path]
     if not isinstance(key, Mapping) or not key:
         return None
+    if any(name.startswith("$") for name in key):  # an operator, such as {"$toLower": "$name"}
+        return None
     paths = {name: _path(expression) for name, expression in key.items()}
     known = {name: path for name, path in paths.items() if path is not None}
     return known if len(known) == len(paths) else None
