@@ -192,7 +192,8 @@ def test_lines_are_read_by_index(adapter, field):
         for wanted in ({name: "7"}, {name: "7", "timestamp": {"$gt": 100}}):
             plan = adapter._data.logs.explain(wanted, sort=sort, limit=3)
             assert (plan["index"], plan["order"], plan["covered"]) == ([field], "index", True)
-            assert plan["documents_examined"] <= 4
+            shards = len(plan.get("mongodb", {}).get("shards", ())) or 1
+            assert plan["documents_examined"] <= 4 * shards
 
 
 def test_search_examines_only_the_requested_days(adapter):
