@@ -26,8 +26,10 @@ PATH = re.compile(
     re.VERBOSE,
 )
 PLACEHOLDER = re.compile(r"\bTARGET\b")  # any fuzz target
-# Not the file velocity.sock, nor the entry point group velocity.backends.
-DOTTED_NAME = re.compile(r"(?<![\w./-])velocity(?:\.(?!(?:sock|backends)\b)[A-Za-z_]\w*)+")
+# Not the file velocity.sock, the entry point group velocity.backends, or collections in MongoDB.
+DOTTED_NAME = re.compile(
+    r"(?<![\w./-])velocity(?:\.(?!(?:sock|backends|catalog|NAME)\b)[A-Za-z_]\w*)+"
+)
 
 
 @cache
