@@ -144,6 +144,11 @@ def test_filters_beyond_the_limits_of_mongodb(both, name):
     matches(both, EXTREME_FILTERS[name])
 
 
+@pytest.mark.parametrize("parts", [90, 300])
+def test_distinct_on_a_long_path(both, parts):
+    agreed(both, lambda c: c.distinct(".".join("a" * parts)))
+
+
 @pytest.mark.parametrize("depth", [19, 21, 45, 95])
 def test_deep_nesting(both, depth):
     filter, condition, value = {"v": "plain"}, {"$eq": "plain"}, 1

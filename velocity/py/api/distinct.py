@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.filter import Filter
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID, names_id
@@ -20,6 +21,7 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
     if not isinstance(field, str):
         raise TypeError(f"field must be a string, got {type(field).__name__}")
     check_path("field", field)
+    Filter({field: None})  # raises QueryError if the path is too long for the core
     filter = collection._plain_filter(filter)
     found: dict[bytes, Any] = {}
     for value in _values(collection, field, filter):
