@@ -10,8 +10,7 @@ from __future__ import annotations
 import re
 import secrets
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -25,7 +24,7 @@ from velocity._core.errors import (
 )
 from velocity.py.api.outcomes import finishing, preparing
 from velocity.py.mongodb import ddl
-from velocity.py.mongodb.connection import Connection, StoredCollection
+from velocity.py.mongodb.connection import Call, Connection, StoredCollection
 from velocity.py.mongodb.definition import Definition, identity
 from velocity.py.mongodb.errors import DUPLICATE_KEY, RejectedError
 from velocity.py.mongodb.layout import Stored
@@ -81,17 +80,9 @@ class Catalog:
         """Whether it is certain that no drop of the collection has returned."""
         return self._age(number) < NAME_LEASE
 
-    @contextmanager
-    def using(self, definition: Definition) -> Iterator[None]:
+    def using(self, definition: Definition, call: Call | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
-        asked = time.time()
-        try:
-            yield
-        except RejectedError as error:
-            if error.code != DUPLICATE_KEY:
-                self.current(definition.number)
-            raise
-        self._confirmed[definition.number] = asked
+        return Use(self, definition.number, call)
 
     def _age(self, number: int) -> float:
         return abs(time.time() - self._confirmed[number])  # unlike time.monotonic, counts suspends
@@ -265,6 +256,34 @@ class Catalog:
         same = {"_id": old.number, "state": "live", "metadata": old.metadata}
         result = self._entries.update_one(same, {"$set": {"metadata": metadata}}, session=session)
         return bool(result.matched_count)
+
+
+class Use:
+    """The block of `Catalog.using`, and within it that of a call. It is a class for speed."""
+
+    def __init__(self, catalog: Catalog, number: int, call: Call | None) -> None:
+        self._catalog, self._number, self._call = catalog, number, call
+
+    def __enter__(self) -> None:
+        self._asked = time.time()
+        if self._call is not None:
+            self._call.__enter__()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            if self._call is not None:
+                self._call.__exit__(kind, error, traceback)
+        except RejectedError as translated:
+            self._check_exists(translated)
+            raise
+        if error is None:
+            self._catalog._confirmed[self._number] = self._asked
+        else:
+            self._check_exists(error)
+
+    def _check_exists(self, error: BaseException) -> None:
+        if isinstance(error, RejectedError) and error.code != DUPLICATE_KEY:
+            self._catalog.current(self._number)
 
 
 def _successor(old: Definition, metadata: bytes) -> Definition:

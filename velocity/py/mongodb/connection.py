@@ -6,8 +6,7 @@ import os
 import threading
 import time
 import weakref
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 import pymongo
@@ -42,6 +41,7 @@ StoredCollection = Collection[Stored]
 TIMEOUT_MAX = 24 * 3600.0
 UNLIMITED = 2e6  # and above; maxTimeMS has 31 bits
 
+_NO_LIMIT = nullcontext()
 _inherited: list[Driver] = []  # a parent's; freeing one would warn that it is not closed
 
 
@@ -130,8 +130,7 @@ class Connection:
             errors.check_write_concern(reply)
             return reply
 
-    @contextmanager
-    def call(self, seconds: float | None = None, *, writes: bool = False) -> Iterator[None]:
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> Call:
         """Limit the time of the driver calls in a block, and translate their errors.
 
         Args:
@@ -140,32 +139,7 @@ class Connection:
             writes: Whether the block sends a command that takes effect. If so, it must send no
                 other. Writes within a transaction do not count, but its commit does.
         """
-        detect_fork()
-        calls, thread = self._calls, self._commands.thread
-        seconds = self.timeout if seconds is None else seconds
-        sent, refused, was_patient = thread.sent, thread.refused, thread.is_patient
-        calls.append(None)
-        try:
-            self.check_open()
-            thread.is_patient = seconds > self.timeout
-            if seconds < UNLIMITED:
-                with pymongo.timeout(seconds):
-                    yield
-            else:
-                yield
-        except (PyMongoError, BSONError) as error:
-            # A router may have made attempts of its own before the one that was refused.
-            attempts = thread.sent - sent - (0 if self.is_sharded else thread.refused - refused)
-            ours = self._translated(error, attempts if writes else 0)
-            if isinstance(ours, PermissionDeniedError):
-                error.args = ()  # the server's message quotes the command and its documents
-                raise ours from None
-            raise ours from error
-        finally:
-            thread.is_patient = was_patient
-            calls.pop()
-            if self.closed:
-                self.close()
+        return Call(self, self.timeout if seconds is None else seconds, writes)
 
     def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:
         ours = errors.translated(error, attempts)
@@ -200,3 +174,51 @@ class Connection:
             self.closed = True
         if self._driver is not None and not self._calls:
             self._driver.close()
+
+
+class Call:
+    """The block of `Connection.call`. It is a class because generators cost much more CPU time."""
+
+    def __init__(self, connection: Connection, seconds: float, writes: bool) -> None:
+        self._connection, self._writes = connection, writes
+        self._is_patient = seconds > connection.timeout
+        self._limit = pymongo.timeout(seconds) if seconds < UNLIMITED else _NO_LIMIT
+
+    def __enter__(self) -> None:
+        detect_fork()
+        connection = self._connection
+        self._calls, self._thread = calls, thread = connection._calls, connection._commands.thread
+        self._before = thread.sent, thread.refused, thread.is_patient
+        calls.append(None)
+        if connection.closed:
+            self._end()
+            connection.check_open()
+        thread.is_patient = self._is_patient
+        self._limit.__enter__()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            self._limit.__exit__(None, None, None)
+            if error is not None:
+                self._fail(error)
+        finally:
+            self._end()
+
+    def _fail(self, error: BaseException) -> None:
+        """Raise our error in place of the driver's."""
+        if not isinstance(error, (PyMongoError, BSONError)):
+            return
+        connection, thread, (sent, refused, _) = self._connection, self._thread, self._before
+        # A router may have made attempts of its own before the one that was refused.
+        attempts = thread.sent - sent - (0 if connection.is_sharded else thread.refused - refused)
+        ours = connection._translated(error, attempts if self._writes else 0)
+        if isinstance(ours, PermissionDeniedError):
+            error.args = ()  # the server's message quotes the command and its documents
+            raise ours from None
+        raise ours from error
+
+    def _end(self) -> None:
+        self._thread.is_patient = self._before[2]
+        self._calls.pop()
+        if self._connection.closed:
+            self._connection.close()

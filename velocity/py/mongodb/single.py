@@ -147,4 +147,3 @@ class SingleWrites:
                 encode_record(record, self.rules.definition.generation)
             )
         return record
-

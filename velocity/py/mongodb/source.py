@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from pymongo.client_session import ClientSession
 
 from velocity.py.backends.storage.primitives import Record
-from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.catalog import Catalog, Use
 from velocity.py.mongodb.connection import Connection, StoredCollection
 from velocity.py.mongodb.definition import Definition, keys_name
 from velocity.py.mongodb.layout import decode_record, id_range, unexpired
@@ -37,13 +36,11 @@ class Source(NamedTuple):
     def keys(self) -> StoredCollection:
         return self.connection.collection(keys_name(self.definition.stored_name))
 
-    @contextmanager
-    def call(self, seconds: float | None = None, *, writes: bool = False) -> Iterator[None]:
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> Use:
         """Like `Connection.call`. Raises NotFoundError if the collection was dropped."""
         if self.session is not None:
             seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
-        with self.catalog.using(self.definition), self.connection.call(seconds, writes=writes):
-            yield
+        return self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
 
     def read(self, ids: Sequence[str]) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""

@@ -25,14 +25,14 @@ class CallCounts:
     def __init__(self) -> None:
         self._lock = released_on_fork(threading.RLock())
         self._nesting = _Nesting()
-        self._is_counting = False
+        self.is_counting = False
         self._seconds = dict.fromkeys(CALLS, 0.0)
         self._times = {call: [0] * (len(TIME_BOUNDS) + 1) for call in CALLS}
 
     def calls(self) -> dict[str, dict[str, Any]]:
         """Implement `VelocityDB.calls`. Counting begins with the first request."""
         with self._lock:
-            self._is_counting = True
+            self.is_counting = True
             return {
                 call: {"count": sum(times), "seconds": self._seconds[call], "times": list(times)}
                 for call, times in self._times.items()
@@ -40,7 +40,7 @@ class CallCounts:
 
     def timing(self, call: str) -> AbstractContextManager[None]:
         """Count a block as a call of this kind, unless it is part of another call."""
-        return self._timed(call) if self._is_counting and not self._nesting.is_inside else _UNTIMED
+        return self._timed(call) if self.is_counting and not self._nesting.is_inside else _UNTIMED
 
     @contextmanager
     def _timed(self, call: str) -> Iterator[None]:
