@@ -70,7 +70,9 @@ class Source(NamedTuple):
         query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
         with self.call(math.inf):
             order = [("_id", -1 if reverse else 1)]
-            found = self.documents.find(query, sort=order, limit=-limit, session=self.session)
+            found = self.documents.find(  # a negative limit ends the cursor after one batch
+                query, sort=order, limit=-limit, batch_size=limit, session=self.session
+            )
             return list(map(decode_record, found))
 
     def count(self, now: int) -> int:
