@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import time
+from types import SimpleNamespace
 
 import pymongo
 import pytest
@@ -73,7 +74,7 @@ def outdated(handle):
 
     def reset():
         definitions._cache[known.number] = known
-        definitions._confirmed[known.number] = time.time()
+        definitions._confirmed[known.number] = definitions._read_at[known.number] = time.time()
         return handle
 
     return reset
@@ -89,6 +90,22 @@ def test_an_old_handle_fails_after_a_drop_and_does_not_reach_the_new_collection(
         with pytest.raises(NotFoundError, match="'c' was dropped"):
             call(old())
     assert contents(other["c"]) == {"b": {"n": 1}}
+
+
+def test_a_busy_client_notices_a_dropped_database_within_a_minute(db, server, monkeypatch):
+    old, now = db.create_collection("c", shard=False), time.time()
+    monkeypatch.setattr(catalog, "time", SimpleNamespace(time=lambda: now, sleep=time.sleep))
+    server.client.drop_database(server.name)
+    for _ in range(5):
+        now += 10
+        with contextlib.suppress(NotFoundError):
+            old.put("a", {})
+    now += 11
+    for _ in range(2):
+        with pytest.raises(NotFoundError, match="'c' was dropped"):
+            old.put("a", {})
+    with pytest.raises(NotFoundError):
+        db["c"]
 
 
 def test_a_second_client_that_finishes_a_drop_leaves_the_tombstone_in_place(db, other):

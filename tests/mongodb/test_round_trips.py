@@ -12,9 +12,12 @@ from pymongo import monitoring
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
+from velocity.py.mongodb import catalog
 
 AT = datetime(2024, 2, 29, 12, 0, 0, 123457, timezone(timedelta(hours=5, minutes=45)))
-SCHEMA = {"fields": {"n": {"type": "int", "required": True}, "s": {"type": "string", "default": ""}}}
+SCHEMA = {
+    "fields": {"n": {"type": "int", "required": True}, "s": {"type": "string", "default": ""}}
+}
 KINDS = {
     "sharded": {},
     "unsharded": {"shard": False},
@@ -63,6 +66,12 @@ def db(url):
             db.create_collection(name, **options)
         db["with_schema_and_index"].create_index(["s", "n"])
         yield db
+
+
+@pytest.fixture(autouse=True)
+def lasting_definitions(monkeypatch):
+    """Keep the periodic read of the catalog out of the counts."""
+    monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
 
 
 @pytest.fixture(params=KINDS)

@@ -34,7 +34,7 @@ FORMAT = 1
 
 # Times in seconds.
 NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits for this long
-CACHE_MAX = 3600.0  # a definition that no call has confirmed for this long is read again
+CACHE_MAX = 60.0  # a definition of this age is read again, since dropDatabase leaves no tombstone
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
 PATIENCE = 10.0  # after this time, other clients finish a change of a definition
 POLL = 0.02
@@ -51,6 +51,7 @@ class Catalog:
         self._connection = connection
         self._cache: dict[int, Definition] = {}
         self._confirmed: dict[int, float] = {}  # when a collection was last known to exist
+        self._read_at: dict[int, float] = {}  # when the catalog last had its entry
         self._is_indexed = self._may_alter = False
 
     @property
@@ -69,23 +70,21 @@ class Catalog:
         """Read the definition of a collection that was seen before. Raises NotFoundError."""
         for definition in self._read({"_id": number, "name": {"$exists": True}}):
             return definition
-        self._confirmed[number] = 0.0
+        self._confirmed[number] = self._read_at[number] = 0.0
         raise dropped(self._cache[number].name)
 
     def cached(self, number: int) -> Definition:
         """Like `current`, but the result may be outdated, in which case writes are rejected."""
-        return self._cache[number] if self._age(number) < CACHE_MAX else self.current(number)
+        age = abs(time.time() - self._read_at[number])  # unlike time.monotonic, counts suspends
+        return self._cache[number] if age < CACHE_MAX else self.current(number)
 
     def is_leased(self, number: int) -> bool:
         """Whether it is certain that no drop of the collection has returned."""
-        return self._age(number) < NAME_LEASE
+        return abs(time.time() - self._confirmed[number]) < NAME_LEASE
 
     def using(self, definition: Definition, call: Call | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
         return Use(self, definition.number, call)
-
-    def _age(self, number: int) -> float:
-        return abs(time.time() - self._confirmed[number])  # unlike time.monotonic, counts suspends
 
     def _read(self, query: Stored) -> list[Definition]:
         """Finishes drops, so that no old handle can write to a collection reported as missing."""
@@ -103,7 +102,7 @@ class Catalog:
 
     def _remember(self, definition: Definition, asked: float) -> Definition:
         known = self._cache.get(definition.number)
-        self._confirmed[definition.number] = asked
+        self._confirmed[definition.number] = self._read_at[definition.number] = asked
         if known == definition:
             return known  # with its cached properties
         if known is None or known.generation <= definition.generation:
@@ -178,7 +177,7 @@ class Catalog:
     def _bury(self, number: int, stored_name: str) -> None:
         ddl.replace_with_tombstone(self._connection, stored_name, CATALOG)
         time.sleep(NAME_LEASE)
-        self._confirmed[number] = 0.0
+        self._confirmed[number] = self._read_at[number] = 0.0
         change = {"$set": _state("dropped"), "$unset": {"name": "", "metadata": ""}}
         with self._connection.call(writes=True):
             self._entries.update_one({"_id": number, "state": "dropping"}, change)
