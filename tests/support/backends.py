@@ -44,6 +44,7 @@ CAPABILITIES = {
 }
 TRAITS = {
     "direct_writes": "writes that the calling thread applies, without a server or a Raft log",
+    "counted_retries": "writes by filter that lock nothing, and give up after 100 attempts",
     "directory": "a data directory with the files of one engine and nothing else",
     "full_size": "documents that use all of the 16 MiB, without space for the backend's metadata",
     "internals": "a handle of the embedded engine, for its private interface",

@@ -952,7 +952,8 @@ class Collection(MutableMapping[str, Any]):
 
         Raises:
             QueryError: An argument is invalid.
-            ConflictError: Concurrent writes caused 100 attempts to fail. Nothing was changed.
+            ConflictError: Concurrent writes caused 100 attempts to fail, or on MongoDB all within
+                the timeout. Nothing was changed.
         """
         filter = self._plain_filter(filter)
         update = filtered_writes.CompiledUpdate(self, fields, filter, array_filters)
@@ -976,7 +977,8 @@ class Collection(MutableMapping[str, Any]):
 
         Raises:
             QueryError: An argument is invalid.
-            ConflictError: Concurrent writes caused 100 attempts to fail. Nothing was changed.
+            ConflictError: Concurrent writes caused 100 attempts to fail, or on MongoDB all within
+                the timeout. Nothing was changed.
         """
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
@@ -1139,6 +1141,7 @@ class Collection(MutableMapping[str, Any]):
     _claim = filtered_writes.claim
     _take = filtered_writes.take
     _update_where = filtered_writes.update_where
+    _write_matches = filtered_writes.write_matches
     _returned_part = staticmethod(returned_part)
 
     # --- hooks for subclasses ---

@@ -6,7 +6,7 @@ timestamps are unchanged. After a conflict it retries.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
@@ -69,6 +69,50 @@ class CompiledUpdate:
         return self._collection._rewrite(document, fields, ttl, kind == "update")
 
 
+class FilteredWrite:
+    """A call of `update_where` or `delete_where`."""
+
+    def __init__(
+        self,
+        collection: Collection,
+        filter: Filter,
+        write: Callable[[Document], Write],
+        limit: int | None,
+    ) -> None:
+        self.filter, self.limit = filter, checked_count("limit", limit)
+        self._collection, self._write, self._attempts = collection, write, 0
+
+    def attempt(
+        self, found: Sequence[Document], apply: Callable[[Iterable[Op]], list[int]]
+    ) -> int | None:
+        """Write the matches in one batch. Return their number, or None to search again.
+
+        Documents that have been removed by then are skipped. If the limit has excluded other
+        matches, the first attempts fail instead, so that those matches replace them.
+        """
+        truncated = 0 < len(found) == self.limit
+        suffix = "" if truncated and self._attempts < EXACT_MAX else "_if_present"
+        self._attempts += 1
+        try:
+            # A generator, so that other threads can run between two documents.
+            results = apply(self._operation(each, suffix) for each in found)
+        except ConflictError:
+            return None
+        count = len(results) - results.count(0)
+        return count if count or not truncated else None
+
+    def given_up(self, attempts: str) -> ConflictError:
+        return ConflictError(
+            f"cannot write the matching documents in {self._collection.name!r}: {attempts} "
+            "conflicted with concurrent writes. Nothing was changed. Retry, or pass limit to write "
+            "fewer documents at a time"
+        )
+
+    def _operation(self, document: Document, suffix: str) -> Op:
+        kind, fields = self._write(document)
+        return kind + suffix, self._collection, document.id, fields, None, document._stamp
+
+
 def apply_operators(
     collection: Collection, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
 ) -> int:
@@ -127,7 +171,7 @@ def update_where(
     collection: Collection, filter: Filter, update: CompiledUpdate, limit: int | None, upsert: bool
 ) -> int:
     def write(filter: Filter) -> int:
-        return _write_matches(collection, filter, update.write_of, limit)
+        return collection._write_matches(FilteredWrite(collection, filter, update.write_of, limit))
 
     while not (count := collection._timed("update", write, filter)) and upsert and limit != 0:
         new = new_document(filter, update.change())
@@ -139,7 +183,8 @@ def update_where(
 
 def delete_where(collection: Collection, filter: Filter, limit: int | None) -> int:
     def write(filter: Filter) -> int:
-        return _write_matches(collection, filter, lambda _: ("delete", None), limit)
+        deletion = FilteredWrite(collection, filter, lambda _: ("delete", None), limit)
+        return collection._write_matches(deletion)
 
     return collection._timed("delete", write, filter)
 
@@ -165,36 +210,14 @@ def as_written(op: Op, version: int) -> Document:
         return Document(id, collection._backend.validate(op))._as_version(version)
 
 
-def _write_matches(
-    collection: Collection, filter: Filter, write: Callable[[Document], Write], limit: int | None
-) -> int:
-    """Write each matching document in one batch, and retry if one has changed.
-
-    Documents that have been removed by then are skipped. If the limit has excluded other matches,
-    the first attempts retry instead, so that those matches replace them.
-    """
-    most, backend = checked_count("limit", limit), collection._backend
-
-    def operation(document: Document, suffix: str) -> Op:
-        kind, fields = write(document)
-        return kind + suffix, collection, document.id, fields, None, document._stamp
-
-    for attempt in range(ROUNDS_MAX):
-        found = backend.find(collection, filter, limit=most)
-        truncated = 0 < len(found) == most
-        suffix = "" if truncated and attempt < EXACT_MAX else "_if_present"
-        try:
-            # A generator, so that other threads can run between two documents.
-            results = backend.apply(operation(each, suffix) for each in found)
-        except ConflictError:
-            continue
-        if (count := len(results) - results.count(0)) or not truncated:
+def write_matches(collection: Collection, write: FilteredWrite) -> int:
+    """Write each matching document in one batch, and retry if one has changed."""
+    backend = collection._backend
+    for _ in range(ROUNDS_MAX):
+        found = backend.find(collection, write.filter, limit=write.limit)
+        if (count := write.attempt(found, backend.apply)) is not None:
             return count
-    raise ConflictError(
-        f"cannot write the matching documents in {collection.name!r}: all {ROUNDS_MAX} attempts "
-        "conflicted with concurrent writes. Nothing was changed. Retry, or pass limit to write "
-        "fewer documents at a time"
-    )
+    raise write.given_up(f"all {ROUNDS_MAX} attempts")
 
 
 def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:

@@ -14,7 +14,7 @@ from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import intercepted
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import claims
+from velocity.py.mongodb import claims, matches
 from velocity.py.mongodb.edits import Unsuitable
 from velocity.py.mongodb.errors import BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.querying import QueryingCollection
@@ -147,3 +147,6 @@ class MongoCollection(QueryingCollection):
             lambda writes: claims.take(writes, filter, sort_of(sort)),
             lambda: filtered_writes.take(self, filter, sort),
         )
+
+    def _write_matches(self, write: filtered_writes.FilteredWrite) -> int:
+        return matches.write(self, write)
