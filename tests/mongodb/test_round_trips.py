@@ -146,3 +146,11 @@ def test_only_an_unsharded_collection_is_on_one_shard(db, url):
         spread, queue = counts("spread"), counts("queue")
     assert len(spread) == 2 and sum(spread) == 200 and min(spread) > 50
     assert queue == [200]
+
+
+def test_the_pages_of_a_scan_grow_beyond_the_servers_default_batch(db):
+    scanned = db.create_collection("scanned", shard=False)
+    scanned.put_many((f"u{n}", {}) for n in range(3000))
+    with RECORDER.recording() as commands:
+        assert sum(1 for _ in scanned.scan()) == 3000
+    assert len(commands) < 12, commands
