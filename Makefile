@@ -86,11 +86,13 @@ test-all: build $(VENV)/.test
 	$(PYTEST) $(ARGS)
 	$(MAKE) conformance
 
-# The MongoDB backend's own tests, then the conformance suite, on a real sharded cluster.
+# The MongoDB backend's own tests, then the conformance and ColonyOS tests, on a real sharded cluster.
+# SAMPLE=--part=K/N selects a part of the latter.
 SHARDED := PYTHONPATH=tests tools/with-mongodb.sh $(PY) -m support.mongodb $(PYTEST)
 test-sharded: build $(VENV)/.test $(VENV)/.mongodb
 	$(SHARDED) tests/mongodb $(ARGS)
 	$(SHARDED) tests/conformance tests/colonyos --backend=mongodb $(SAMPLE) $(ARGS)
+	$(SHARDED) tests/conformance/writes --backend=mongodb-unsharded $(SAMPLE) $(ARGS)
 
 # The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
 BACKENDS ?= traced served shared sqlite strong quorum eventual strong-client quorum-client eventual-client
