@@ -191,3 +191,24 @@ def test_an_upsert_finds_what_another_inserts_during_its_commit(
     with after_snapshot(lambda: UPSERTS[upsert](other["plain"], {"mail": "x"})):
         UPSERTS[upsert](db["plain"], {"mail": "x"})
     assert [each["n"] for each in db["plain"].scan()] == ([2] if locks else [1, 1])
+
+
+def test_the_error_names_the_same_holder_as_the_embedded_engine(db):
+    def errors(db):
+        things = db.create_collection("things", shard=False)
+        for path in ("b", "-c", "a"):
+            things.create_index(path, unique=True)
+        things.put_many((f"t{n}", {"a": n, "b": n, "c": n}) for n in range(8))
+        some = [5, 2, 7, 0, 3, 6, 1, 4]
+        for fields in (
+            {"a": some},
+            {"c": some},
+            {"a": some, "b": 7, "c": some},
+            {"a": some, "c": 3},
+        ):
+            with pytest.raises(velocity.UniqueError) as raised:
+                things.put("new", fields)
+            yield str(raised.value)
+
+    with velocity.open() as reference:
+        assert list(errors(db)) == list(errors(reference))

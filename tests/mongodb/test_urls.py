@@ -74,6 +74,7 @@ def test_unencoded_passwords_are_never_shown(form):
         ("mongodb://ada:zq@{}/shop?tlsCaFlie=x", "'tlsCaFlie'. Did you mean 'tlsCAFile'"),
         ("mongodb://{}/shop?password=zq", "unknown option 'password'"),
         ("mongodb://ada:zq@{}/shop?w=1", "w must be majority"),
+        ("mongodb://ada:zq@{}/shop?retryWrites=false", "retryWrites must be true"),
         ("mongodb://ada:zq@{}/shop?readPreference=secondary", "must be primary"),
         ("mongodb://ada:zq@{}/shop?connectTimeoutMS=0", "must be positive"),
         ("mongodb://ada:zq@{}/shop?tls=true&ssl=false", "conflicting values"),

@@ -7,6 +7,7 @@ import os
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
@@ -139,6 +140,22 @@ def test_a_large_document_does_not_break_the_stream(size, users):
     assert [event.kind for event in events] == ["insert", "update", "update", "delete"]
     counts = [event.document["text"].count(each) for event, each in zip(events, "abb")]
     assert counts == [size] * 3
+
+
+def test_the_offsets_of_many_times_do_not_break_the_stream(users):
+    times = [datetime(2020, 1, 1, tzinfo=timezone(timedelta(hours=2)))] * 20_000
+    users.put("a", {"text": "a" * ((16 << 20) - 700_000), "times": times})
+    with users.watch() as watch:
+        users.update("a", {"n": 1})
+        assert [(event.kind, event.version) for event in drain(watch)] == [("update", 2)]
+
+
+def test_a_batch_has_one_event_for_each_id_whose_kind_agrees_with_its_version(db, users):
+    with users.watch() as watch:
+        users.put_many(("a", {"n": n}) for n in range(3))
+        insert = velocity.BatchOperation("insert", "users", id="b", fields={})
+        db.batch([insert, velocity.BatchOperation("delete", "users", id="b")])
+        assert plain(drain(watch)) == [("update", "a", {"n": 2}, 3)]
 
 
 def test_filtered_events_equal_those_of_the_embedded_engine(db):

@@ -27,11 +27,12 @@ HISTORY_LOST = {136, 286}  # the server's error codes: CappedPositionLost, Chang
 WAIT = 0.05  # of one read; a router also polls the shards at this interval
 CLOSE_TIMEOUT = 1.0  # the server also closes a cursor that is not used
 
-# An event is limited to 16 MiB, so it must contain the document only once.
+# An event is limited to 16 MiB, so it must contain the document only once. The offsets of its times
+# are metadata too, and have no limit.
 _PROJECTION = {
     **dict.fromkeys(("operationType", "ns.coll", "clusterTime", "wallTime"), 1),
     **dict.fromkeys(("lsid.id", "txnNumber", "documentKey._id", "fullDocument"), 1),
-    "fullDocumentBeforeChange._v": 1,
+    **dict.fromkeys((f"fullDocumentBeforeChange._v.{name}" for name in "vmx"), 1),
     "size": {"$bsonSize": "$fullDocument"},
 }
 
@@ -162,11 +163,9 @@ def _write(event: Stored, previous: Stored, place: Place) -> ChangeEvent | None:
     record = decode_record(stored)
     if (record.version, record.stamp) == (previous.get("v"), previous.get("m")):
         return None
-    is_new = event["operationType"] == "insert" or record.version == 1
+    kind: ChangeKind = "insert" if record.version == 1 else "update"
     [document] = make_documents([record])
-    return ChangeEvent(
-        "insert" if is_new else "update", record.id, document, record.version, *place
-    )
+    return ChangeEvent(kind, record.id, document, record.version, *place)
 
 
 def _removal(event: Stored, previous: Stored, place: Place) -> ChangeEvent | None:

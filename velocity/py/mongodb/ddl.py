@@ -7,10 +7,15 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import ConfigError, UnavailableError
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import INDEX_PREFIX, Definition, keys_name, stored_index
-from velocity.py.mongodb.errors import INDEX_NOT_FOUND, NAMESPACE_EXISTS, RejectedError
+from velocity.py.mongodb.errors import (
+    CANNOT_CREATE_INDEX,
+    INDEX_NOT_FOUND,
+    NAMESPACE_EXISTS,
+    RejectedError,
+)
 from velocity.py.mongodb.layout import Stored
 from velocity.py.records.index_info import IndexDefinition
 
@@ -37,15 +42,24 @@ def create_keys(connection: Connection, definition: Definition) -> None:
 def create_indexes(
     connection: Connection, stored_name: str, indexes: Iterable[IndexDefinition]
 ) -> None:
-    """Build those of the indexes that do not exist."""
+    """Build those of the indexes that do not exist. Raises ConfigError if there are too many."""
     specifications = {
         index.name: {"name": index.name, "key": index.keys}
         | ({"partialFilterExpression": index.partial} if index.partial else {})
         for index in filter(None, map(stored_index, indexes))
     }
-    if specifications:
-        command = {"createIndexes": stored_name, "indexes": list(specifications.values())}
+    if not specifications:
+        return
+    command = {"createIndexes": stored_name, "indexes": list(specifications.values())}
+    try:
         connection.command(command, math.inf)
+    except RejectedError as error:
+        if error.code != CANNOT_CREATE_INDEX or "too many indexes" not in str(error.__cause__):
+            raise
+        raise ConfigError(
+            "a collection on MongoDB must have at most 61 indexes, or 62 if it is not sharded. "
+            "Drop an index first"
+        ) from error
 
 
 def check_alterable(connection: Connection, definition: Definition) -> None:

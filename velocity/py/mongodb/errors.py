@@ -34,12 +34,15 @@ UNAUTHORIZED = 13
 AUTHENTICATION_FAILED = 18
 INDEX_NOT_FOUND = 27
 NAMESPACE_EXISTS = 48
+CANNOT_CREATE_INDEX = 67
 WRITE_CONFLICT = 112
 VALIDATION_FAILED = 121
 NO_SUCH_TRANSACTION = 251
 LIFETIME_EXCEEDED = 290
 DUPLICATE_KEY = 11000
 INTERRUPTED = 11601
+_NO_PLAN = 291
+_DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
 _TOO_LARGE = {10334, 17419, 17420}
 _TRANSACTION_TOO_LARGE = {257, 388}
@@ -106,6 +109,15 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
         )
     if code in _UNSTORABLE | _TOO_LARGE:
         return _unstorable(_SIZE if code in _TOO_LARGE else text)
+    if code == _DIFFERENT_CASE:
+        return ConfigError(
+            f"the names of MongoDB databases must differ in more than case ({text}). Correct the "
+            "name in the URL"
+        )
+    if code == _NO_PLAN and "notablescan" in str(error):
+        return ConfigError(
+            "MongoDB's setting notablescan must be off, because this call scans a collection"
+        )
     if code in _TRANSACTION_TOO_LARGE:
         text = (
             "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "

@@ -28,10 +28,14 @@ from velocity.py.values.clock import fixed_time
 
 
 class Key(NamedTuple):
-    """A key of a unique index in one document. It expires with the document."""
+    """A key of a unique index in one document. It expires with the document.
+
+    `encoded` is the engine's index key, and `digest` the hash of the token and that key.
+    """
 
     digest: bytes
     token: int
+    encoded: bytes
     holder: str
     expires: int
 
@@ -81,9 +85,10 @@ class UniqueKeys:
             create_index(staged, name, fields, False, where)
             index = find_index(staged, name)
             assert index is not None
+            encoded = (index.key(values) for values, _ in index.scan())
             return [
-                Key(hashlib.sha256(prefix + index.key(values)).digest(), token, id, expiry[id])
-                for (values, _), id in zip(index.scan(), (each.id for each in index.documents()))
+                Key(hashlib.sha256(prefix + key).digest(), token, key, id, expiry[id])
+                for key, id in zip(encoded, (each.id for each in index.documents()))
             ]
         if len(records) == 1:
             return []
@@ -107,7 +112,12 @@ class UniqueKeys:
         recorded = holder_ids(source, wanted)
         others = list({id for digest, id in recorded.items() if id != wanted[digest].holder})
         holders = {record.id: record for record in live(source.read(others))} if others else {}
-        for held in sorted(self.of(holders.values())):
+        # The embedded engine reports the first key that is taken, in the first index that has one.
+        place = source.definition.indexes.index
+        for held in sorted(
+            self.of(holders.values()),
+            key=lambda key: (place(self._indexes[key.token]), key.encoded, key.holder),
+        ):
             if held.digest in wanted and (id := wanted[held.digest].holder) != held.holder:
                 return self._duplicate(held.token, holders[held.holder], by_id[id])
         _write(source, [ReplaceOne({"_id": key.digest}, _entry(key), upsert=True) for key in keys])

@@ -20,7 +20,7 @@ _PASSED = (
     "appName", "authMechanism", _PROPERTIES, "authSource", "compressors", "connectTimeoutMS",
     "directConnection", "heartbeatFrequencyMS", "loadBalanced", "localThresholdMS",
     "maxConnecting", "maxIdleTimeMS", "maxPoolSize", "minPoolSize", "replicaSet", "retryReads",
-    "retryWrites", "serverMonitoringMode", "serverSelectionTimeoutMS", "socketTimeoutMS",
+    "serverMonitoringMode", "serverSelectionTimeoutMS", "socketTimeoutMS",
     "srvMaxHosts", "srvServiceName", "timeoutMS", "tls", "tlsAllowInvalidCertificates",
     "tlsAllowInvalidHostnames", "tlsCAFile", "tlsCRLFile", "tlsCertificateKeyFile", _KEY_PASSWORD,
     "tlsDisableOCSPEndpointCheck", "tlsInsecure", "uuidRepresentation", "waitQueueTimeoutMS",
@@ -32,6 +32,7 @@ _STALE_READS = "a secondary could return outdated documents"
 _FIXED = {
     "w": ("majority", _LOST_WRITES),
     "journal": ("true", _LOST_WRITES),
+    "retryWrites": ("true", "a write whose reply is lost would have an unknown outcome"),
     "wTimeoutMS": (None, "the timeout of velocity.connect limits each write"),
     "readConcernLevel": ("majority", "a collection's consistency level selects the read concern"),
     "readPreference": ("primary", _STALE_READS),
