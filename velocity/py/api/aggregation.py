@@ -93,8 +93,13 @@ class _Collections:
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
+    pipeline = plain(pipeline, collection._backend.default)
+    return collection._repeatable(lambda: _results(collection, pipeline))
+
+
+def _results(collection: Collection, pipeline: Any) -> list[Fields]:
     streams: Streams = WeakSet()
-    stages = _compiled(collection, plain(pipeline, collection._backend.default), streams)
+    stages = _compiled(collection, pipeline, streams)
     try:
         found, rest = _push_down(collection, stages, streams)
         results = run_stages(rest, found)
@@ -109,6 +114,10 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
 def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
     """Run the stages that are pushed down to the collection, and report their plan."""
     pipeline = plain(pipeline, collection._backend.default)
+    return collection._repeatable(lambda: _report(collection, pipeline))
+
+
+def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
     rest = _compiled(collection, pipeline, WeakSet())
     filter = _pop_filter(rest)
     summary = _pop_summary(collection, filter, rest)

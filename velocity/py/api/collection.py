@@ -714,7 +714,7 @@ class Collection(MutableMapping[str, Any]):
             TypeError: `field` is not a string.
         """
         self._check_level(consistency, False)
-        return distinct(self, field, filter)
+        return self._repeatable(lambda: distinct(self, field, filter))
 
     @intercepted
     def aggregate(self, pipeline: Objects, *, consistency: Level = None) -> list[dict[str, Any]]:
@@ -1208,6 +1208,11 @@ class Collection(MutableMapping[str, Any]):
         `names`, the documents may lack all other fields."""
         yield from self._backend.find(self, filter, order or None, skip, limit)
 
+    def _repeatable(self, read: Callable[[], T]) -> T:
+        """Enclose the uses of `_stream` and `_group`. A backend that cannot finish one may call
+        `read` again, so it must write nothing before they have ended."""
+        return read()
+
     _join_batch = 1  # the number of documents for which $lookup fetches the matches at once
 
     def _observed(self) -> tuple[Collection, Any]:
@@ -1290,8 +1295,13 @@ class Collection(MutableMapping[str, Any]):
         names = columns.names_needed(fields)
         if filter is None:
             return columns.in_memory(self.name, self.scan(), names), None
-        with closing(self._stream(call, self._plain_filter(filter), names=names)) as found:
-            return columns.in_memory(self.name, found, names), None
+        query = self._plain_filter(filter)
+
+        def matches() -> ColumnsBase:
+            with closing(self._stream(call, query, names=names)) as found:
+                return columns.in_memory(self.name, found, names)
+
+        return self._repeatable(matches), None
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""

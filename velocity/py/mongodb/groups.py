@@ -39,8 +39,9 @@ def group(query: Query, spec: CoreGroup) -> list[dict[str, Any]] | None:
     source, pipeline = query.source, [{"$match": query.stored_filter}, {"$group": _stage(spec)}]
     rows = results(
         source,
-        lambda: source.documents.aggregate(
-            pipeline, source.session, batchSize=BATCH, allowDiskUse=True
+        query.translation.query,
+        lambda documents, options: documents.aggregate(
+            pipeline, source.session, batchSize=BATCH, allowDiskUse=True, **options
         ),
     )
     try:

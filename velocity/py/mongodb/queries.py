@@ -19,6 +19,7 @@ from velocity.py.language import document_operators  # noqa: F401  # declares $e
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID, names_id
+from velocity.py.mongodb import snapshots
 from velocity.py.mongodb.cursors import BATCH, results
 from velocity.py.mongodb.errors import AbortedError, RejectedError
 from velocity.py.mongodb.filters import sortable_prefix, translate_filter
@@ -95,14 +96,21 @@ class Query:
 
     def count(self) -> int:
         """Return the number of matches."""
+        return snapshots.repeating(self._count)
+
+    def _count(self) -> int:
         if not self.translation.exact:
             return sum(1 for _ in self._matches(Request()))
         source = self.source
-        with source.call(math.inf):
-            return source.documents.count_documents(self.stored_filter, session=source.session)
+        reading = snapshots.reading(source, self.translation.query)
+        with reading as (documents, options), source.call(math.inf):
+            return documents.count_documents(self.stored_filter, source.session, **options)
 
     def find(self) -> list[Record]:
         """Return the result. With a limit, at most skip + limit documents are kept in memory."""
+        return snapshots.repeating(self._find)
+
+    def _find(self) -> list[Record]:
         if self.limit == 0:
             return []
         order, leading = self._total_order(), sortable_prefix(self.order)
@@ -117,7 +125,7 @@ class Query:
     def stream(self, names: Set[str] | None = None) -> Generator[Record, None, None]:
         """Yield the result, in constant memory if MongoDB can sort it.
 
-        With `names`, the records may lack all other fields.
+        With `names`, the records may lack all other fields. Read it in `snapshots.repeating`.
         """
         if (self.limit is not None and self.limit <= BATCH) or not self._can_stream():
             yield from self.find()
@@ -141,8 +149,8 @@ class Query:
         if any(has_position(path) for path, _ in self.order):
             return False
         source, query = self.source, {"$and": [self.stored_filter, sorted_differently(self.order)]}
-        with source.call(math.inf):
-            return source.documents.find_one(query, {ID: 1}, session=source.session) is None
+        with snapshots.reading(source, query) as (documents, options), source.call(math.inf):
+            return documents.find_one(query, {ID: 1}, session=source.session, **options) is None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
         if not self.translation.exact:
@@ -150,13 +158,10 @@ class Query:
         # A skipped document could be misplaced without a trace, if its key is inside a list.
         skip = 0 if any("." in path for path, _ in self.order) else self.skip
         limit = None if self.limit is None else self.skip - skip + self.limit
-        found = self._page(Request(order, skip, limit))
-        if self.received == limit and len(found) != self.limit:  # it had duplicates
-            return self._page(Request(order, skip))
-        return found
+        return self._page(Request(order, skip, limit))
 
     def _page(self, request: Request) -> list[Record]:
-        """A cursor returns a document again if a concurrent write moves it ahead in an index."""
+        """Without a snapshot, a scan can meet an id again that was deleted and inserted."""
         found: dict[str, Record] = {}
         with closing(self._in_order(request, self.order)) as records:
             for record in islice(records, self.skip - request.skip, None):
@@ -218,7 +223,8 @@ class Query:
             projection = dict.fromkeys(["_v", *map(encode_name, names)], True)
         cursor = results(
             source,
-            lambda: source.documents.find(
+            [*self.translation.query, *(path for path, _ in request.order)],
+            lambda documents, options: documents.find(
                 self.stored_filter,
                 projection,
                 sort=list(stored_order(request.order)) or None,
@@ -227,6 +233,7 @@ class Query:
                 batch_size=BATCH,
                 allow_disk_use=True,
                 session=source.session,
+                **options,
             ),
         )
         matches, with_id = self._compiled.matches, not exact and names_id(self.filter)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Mapping, Sequence, Set
+from collections.abc import Callable, Generator, Mapping, Sequence, Set
 from contextlib import closing
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
@@ -15,7 +15,7 @@ from velocity.py.backends.storage.primitives import Record
 from velocity.py.embedded.group_pushdown import CoreGroup
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb import groups, slow_queries
+from velocity.py.mongodb import groups, slow_queries, snapshots
 from velocity.py.mongodb.explain import explain
 from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.queries import Query
@@ -25,6 +25,8 @@ from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
+
+T = TypeVar("T")
 
 _ENCODED_AT_ONCE = 20  # documents of a stream, which then share their field names
 
@@ -72,6 +74,9 @@ class QueryingCollection(StorageCollection):
         with slow_queries.logging(query, call), closing(query.stream(names)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
                 yield from documents
+
+    def _repeatable(self, read: Callable[[], T]) -> T:
+        return snapshots.repeating(read)
 
     def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         return True  # MongoDB chooses between a scan and an index

@@ -28,7 +28,7 @@ class Source(NamedTuple):
 
     @property
     def documents(self) -> StoredCollection:
-        """The documents, for writes and for reads of any number of them."""
+        """The documents, for writes and reads by id. A query gets them from snapshots.py."""
         concern = "snapshot" if self.definition.is_strong else "majority"
         return self.connection.collection(self.definition.stored_name, concern)
 
