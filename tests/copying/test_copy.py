@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import threading
+import time
 import tracemalloc
 from contextlib import ExitStack
 from datetime import timezone
@@ -56,6 +57,23 @@ def test_progress(source, target, monkeypatch):
         *(("verifying", count, 6) for count in (6, 6)),
     ]
     assert documents(target["things"]) == documents(source["things"])
+
+
+@pytest.mark.parametrize("change", [3, -3])
+def test_progress_ends_at_its_total_if_the_source_changes(source, target, change, monkeypatch):
+    monkeypatch.setattr(mirror, "STEP", 0)
+    states = []
+
+    def progress(state):
+        if not states:
+            source["users"].put_many((f"z{n}", {"seat": 50 + n}) for n in range(change))
+            source["users"].delete_many(f"u{9 - n}" for n in range(-change))
+        states.append(state)
+
+    velocity.copy(source, target, collections=["users"], progress=progress)
+    assert all(each.documents <= each.total for each in states)
+    last = {each.phase: (each.documents, each.total) for each in states}
+    assert last == dict.fromkeys(["copying", "verifying"], (20 + change, 20 + change))
 
 
 # --- rejections ---
@@ -156,8 +174,30 @@ def test_a_resumed_copy_writes_only_the_differences(source, target):
     interrupt(source, target)
     source["users"].delete("u1")
     source["things"].put("new", {})
-    assert velocity.copy(source, target).written == 2
+    assert velocity.copy(source, target) == velocity.CopyReport(["things", "users"], 26, 2, 1)
     assert contents(target) == contents(source)
+
+
+@pytest.mark.parametrize("id", ["u1", "order"])
+def test_resuming_does_not_revert_the_writes_of_others(source, target, id):
+    interrupt(source, target)
+    target["users"].put(id, {"seat": 99})
+    source["things"].put("new", {})
+    before = contents(target)
+    with pytest.raises(velocity.ConfigError, match=f"written after.*'{id}'.*overwrite=True"):
+        velocity.copy(source, target)
+    assert contents(target) == before
+    assert velocity.copy(source, target, overwrite=True).deleted == (id == "order")
+    assert contents(target) == contents(source)
+
+
+def test_resuming_recognizes_its_own_writes_if_the_clock_of_the_source_is_ahead(source, target):
+    later = time.time_ns() + 3600 * 10**9
+    source._backend.load(source["things"], make_documents([("early", {}, 1, later, later, 0)]))
+    interrupt(source, target)
+    interrupt(source, target)
+    source["things"].delete("early")
+    assert velocity.copy(source, target).deleted == 1
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -238,7 +278,8 @@ def test_verification_finds_a_difference_on_any_page(target, id, monkeypatch):
         source.create_collection("a").put_many((f"{n:03}", {}) for n in range(100))
         with pytest.raises(velocity.ConflictError, match=f"document '{id}'"):
             velocity.copy(source, target, progress=inject)
-        assert velocity.copy(source, target) == velocity.CopyReport(["a"], 100, 1)
+        report = velocity.copy(source, target, overwrite=True)
+        assert report == velocity.CopyReport(["a"], 100, 1, int(id == "100"))
 
 
 def test_documents_at_the_limits(target):

@@ -8,8 +8,9 @@ import threading
 import pytest
 
 import velocity
-from support.copying import MARKER, check_live_move, churn, contents, fill, follow
+from support.copying import MARKER, Interrupted, check_live_move, churn, contents, fill, follow
 from velocity.py.copying import follower, job, mirror, writer
+from velocity.py.embedded import follower as read_only
 
 
 @pytest.fixture(autouse=True)
@@ -63,8 +64,58 @@ def test_a_restart_of_the_target_server(source, target, tmp_path, caplog, monkey
 def test_a_stop_before_the_start_still_copies_everything(source, target):
     stop = threading.Event()
     stop.set()
-    assert velocity.copy(source, target, follow=True, stop=stop).documents == 26
-    assert contents(target) == contents(source)
+    states = []
+    report = velocity.copy(source, target, follow=True, stop=stop, progress=states.append)
+    assert report.documents == 26 and contents(target) == contents(source)
+    assert {each.phase for each in states} == {"copying", "verifying", "finishing"}
+
+
+def test_it_catches_up_with_a_document_that_changes_during_every_write(source, target, monkeypatch):
+    stop, rounds = threading.Event(), []
+
+    def store_and_update(collection, documents):
+        rejected = writer.store(collection, documents)
+        if not stop.is_set():
+            source["users"].update("u1", {"$inc": {"n": 1}})
+        return rejected
+
+    def progress(state):
+        if state.phase == "following":
+            rounds.append(state.caught_up)
+            if len(rounds) == 3:
+                stop.set()
+
+    monkeypatch.setattr(mirror, "store", store_and_update)
+    velocity.copy(source, target, follow=True, stop=stop, progress=progress)
+    assert rounds == [True] * 3 and contents(target) == contents(source)
+
+
+def test_a_read_only_source_is_current_when_the_copy_has_caught_up(target, tmp_path, monkeypatch):
+    monkeypatch.setattr(read_only, "_follow", lambda reference: None)  # a stalled thread
+
+    def write():
+        owner["users"].put("new", {"seat": 99})
+        owner.flush()
+
+    with velocity.open(tmp_path) as owner:
+        fill(owner)
+        owner.flush()
+        follow(tmp_path, target, write, lambda: target["users"]["new"])
+
+
+def test_the_report_counts_the_documents_at_the_end(source, target):
+    report = follow(source, target, lambda: source["users"].delete_many(["u1", "u2"]))
+    assert (report.documents, report.deleted) == (24, 0)
+
+
+def test_followed_changes_do_not_prevent_resuming(source, target):
+    def abort():
+        raise Interrupted
+
+    with pytest.raises(Interrupted):
+        follow(source, target, lambda: source["things"].put("new", {}), abort)
+    source["things"].delete("new")
+    assert velocity.copy(source, target).deleted == 1
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.copying import check_kills, check_live_move, contents, fill, follow
+from support.copying import check_kills, check_live_move, contents, fill, follow, interrupt
 from support.mongodb import TIMEOUT, new_database
 
 
@@ -42,6 +42,34 @@ def test_what_mongodb_cannot_hold_is_rejected_first(embedded, db):
     assert db._backend.connection.database.list_collection_names() == []
 
 
+def test_too_many_indexes_are_rejected_first(embedded, db):
+    wide = embedded.create_collection("wide", {"fields": {"n": {"type": "int", "unique": True}}})
+    for n in range(62):
+        wide.create_index(f"f{n}")
+    with pytest.raises(velocity.ConfigError, match="at most 61 indexes in MongoDB, got 63"):
+        velocity.copy(embedded, db)
+    with pytest.raises(velocity.ConfigError, match="at most 62 indexes in MongoDB, got 63"):
+        velocity.copy(embedded, db, unsharded=["wide"])
+    assert db._backend.connection.database.list_collection_names() == []
+
+
+def test_a_source_without_collections_of_ours_is_rejected(embedded, db):
+    db._backend.connection.database["people"].insert_one({})
+    with pytest.raises(velocity.ConfigError, match="no VelocityDB collections.*velocity import"):
+        velocity.copy(db, embedded)
+
+
+def test_an_unfinished_copy_is_reported_and_keeps_the_writes_of_others(embedded, db):
+    embedded.create_collection("orders", shard=False).put("a", {})
+    interrupt(embedded, db, unsharded=["orders"])
+    assert db.health().checks["copy"].startswith("warning: a copy to this database is unfinished")
+    db["orders"].put("b", {})
+    with pytest.raises(velocity.ConfigError, match="written after.*'b'"):
+        velocity.copy(embedded, db)
+    assert velocity.copy(embedded, db, overwrite=True).deleted == 1
+    assert db.health().checks["copy"] == "ok"
+
+
 def test_a_cut_over_keeps_a_collection_unsharded(db):
     jobs = db.create_collection("jobs", shard=False)
     jobs.put_many([("a", {}), ("b", {})])
@@ -52,7 +80,7 @@ def test_a_cut_over_keeps_a_collection_unsharded(db):
         target["jobs"].put("extra", {})
 
     with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as target:
-        follow(db, target, change)
+        assert follow(db, target, change).documents is None
         assert contents(target) == contents(db) and not target["jobs"]._sharded
 
 

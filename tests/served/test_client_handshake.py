@@ -2,40 +2,24 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import socket
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import velocity
-from support.waiting import DEADLINE, accept
+from support.handshakes import rejecting_server
+from support.waiting import DEADLINE
 from velocity import ConfigError, PermissionDeniedError
 from velocity.backend import ConnectOptions
 from velocity.py.cli import main
-from velocity.py.wire.errors import error_data
-from velocity.py.wire.frames import ERROR, Channel, FrameError
+from velocity.py.wire.frames import FrameError
 from velocity.py.wire.handshake import check_hello, hello
 from velocity.py.wire.values import encoded
 
 pytestmark = pytest.mark.unsampled
 
 SECRET = "s3cret"
-
-
-@contextlib.contextmanager
-def rejecting_server():
-    """Yield the address of a server that rejects one client, and a future of its options."""
-
-    def reject():
-        with contextlib.closing(Channel(accept(listener))) as channel:
-            options = check_hello(channel.receive().payload)
-            channel.send(0, ERROR, encoded(error_data(PermissionDeniedError("unknown token"))))
-            return options
-
-    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
-        yield f"127.0.0.1:{listener.getsockname()[1]}", threads.submit(reject)
 
 
 @pytest.mark.parametrize("silent_addresses", [0, 1])

@@ -15,8 +15,9 @@ from velocity.py.api.registry import is_mongodb
 from velocity.py.copying.comparison import Comparison, pairs
 from velocity.py.copying.definitions import Definition
 from velocity.py.copying.endpoints import is_node, is_node_directory, location, same_database
-from velocity.py.copying.marker import MARKER
+from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options
+from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency
 
 logger = logging.getLogger("velocity")
@@ -32,6 +33,12 @@ def check_databases(source: VelocityDB, target: VelocityDB, options: Options) ->
         raise ConfigError(
             "the source is the directory of a cluster node, which may lack recent writes. Copy "
             "from the address of a running node"
+        )
+    if is_mongodb(source._backend) and not source.list_collections():
+        raise ConfigError(
+            f"the source {location(source)} has no VelocityDB collections. Check the database's "
+            "name. For collections that other programs have written, use mongodump and "
+            "`velocity import`"
         )
     if MARKER in source:
         raise ConfigError(
@@ -78,6 +85,14 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
             "the target does not support full-text search. Remove fulltext=True from the source's "
             f"schema with evolve(), {_EXCLUDE}"
         )
+    if is_mongodb(target._backend):
+        from velocity.py.mongodb.loading import indexes_max  # imports pymongo
+
+        if definition.index_count > (limit := indexes_max(target._backend, definition.sharded)):
+            raise ConfigError(
+                f"collection {name!r} must have at most {limit} indexes in MongoDB, got "
+                f"{definition.index_count}. Drop indexes in the source, {_EXCLUDE}"
+            )
     if definition.has_unique and not keeps_modified(target, definition):
         raise ConfigError(
             f"collection {name!r} has a unique index, which an eventual collection of a cluster "
@@ -128,6 +143,20 @@ def check_vacant(
         raise ConfigError(
             f"collection {name!r} of the target has a different schema, indexes or consistency "
             f"level. {_OVERWRITE}"
+        )
+
+
+def check_untouched(target: VelocityDB, name: str, marker: Marker) -> None:
+    """Reject resuming if it would revert a document that another program has written."""
+    existing = target._handle(name)
+    if not keeps_modified(target, Definition.of(existing)):
+        return
+    newest = max(existing.scan(), key=lambda each: each._stamp, default=None)
+    if newest is not None and newest._stamp > marker.horizon(name):
+        raise ConfigError(
+            f"collection {name!r} of the target was written after its unfinished copy stopped, "
+            f"last in document {newest.id!r:.80}. To keep the target as it is, drop its collection "
+            f"{MARKER!r}. To discard these writes and resume, pass overwrite=True"
         )
 
 

@@ -31,7 +31,7 @@ def copy(
 
     Schemas, indexes, consistency levels, versions, times and expiry are kept. After an error or a
     crash, call it again to resume: it compares both databases and writes only the differences.
-    Nothing else may write to the copied collections of the target until it returns.
+    Nothing else may write to the copied collections of the target until a copy has succeeded.
 
     Args:
         source: An open database, a data directory, or an address or URL as for `connect`. Without
@@ -41,7 +41,8 @@ def copy(
         unsharded: The names of collections to create with `shard=False`. A collection that is
             unsharded in the source stays so.
         consistency: The consistency level of all copied collections. None keeps their levels.
-        overwrite: Replace the documents and definitions of target collections with the same names.
+        overwrite: Replace the documents and definitions of target collections with the same names,
+            and revert what others have written to an unfinished copy.
         follow: Keep applying the source's changes until `stop` is set.
         stop: Required with `follow`. Set it after the source's writers have stopped. The copy
             then applies and verifies the remaining changes, and returns.
@@ -62,7 +63,7 @@ def copy(
         >>> with velocity.open() as old, velocity.open() as new:
         ...     version = old.create_collection("users").put("ada", {"age": 36})
         ...     velocity.copy(old, new)
-        CopyReport(collections=['users'], documents=1, written=1)
+        CopyReport(collections=['users'], documents=1, written=1, deleted=0)
     """
     # Imported on first use, to keep startup fast.
     from velocity.py.copying import endpoints, follower, job
@@ -81,7 +82,7 @@ def copy(
         follow,
         progress or (lambda state: None),
     )
-    endpoints.check_distinct_paths(source, target)
+    endpoints.check_paths(source, target)
     with ExitStack() as stack:
         source = stack.enter_context(endpoints.opened("source", source))
         target = stack.enter_context(endpoints.opened("target", target))
@@ -89,7 +90,7 @@ def copy(
         if stop is None:
             running.copy_once()
         else:
-            follower.Follower(running).run(stop)
+            follower.Follower(running, stop).run()
         return running.finish()
 
 

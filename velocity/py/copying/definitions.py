@@ -51,6 +51,11 @@ class Definition(NamedTuple):
             each.unique for each in self.indexes
         )
 
+    @property
+    def index_count(self) -> int:
+        """The number of indexes, including those that the schema implies."""
+        return len(self.indexes) + len(first_metadata(self.schema).get("indexes", ()))
+
     def has_rules_of(self, other: Definition) -> bool:
         """Whether both have the same schema and indexes."""
         return self.schema == other.schema and self.indexes.keys() == other.indexes.keys()

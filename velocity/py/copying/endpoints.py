@@ -22,6 +22,7 @@ FORMING, POLL = 5.0, 0.02  # seconds; the first leader of a new cluster chooses 
 
 # A URL, also a mistyped one, anything with credentials, or HOST:PORT.
 _ADDRESS = re.compile(r"unix:|[\w+.-]*:/|mongodb(\+srv)?(:|//)|[^./].*:.*@|[^/]*:\d+$")
+_WITHOUT_SCHEME = re.compile(r"[^/]*:\d+(,[^/]*)?/")  # HOST:PORT/DATABASE
 
 
 def is_address(place: object) -> bool:
@@ -33,14 +34,21 @@ def same_database() -> ConfigError:
     return ConfigError("the source and the target must be different databases, got the same one")
 
 
-def check_distinct_paths(source: Any, target: Any) -> None:
-    """Reject one directory as both ends, which could not even be opened twice."""
+def check_paths(source: Any, target: Any) -> None:
+    """Reject a URL without its scheme, and one directory as both ends."""
     paths = [
-        os.path.realpath(each)
+        each
         for each in (source, target)
         if isinstance(each, (str, os.PathLike)) and not is_address(each)
     ]
-    if len(set(paths)) < len(paths):
+    for path in paths:
+        if isinstance(path, str) and _WITHOUT_SCHEME.match(path) and not os.path.isdir(path):
+            shown = path.partition("?")[0]  # options may contain a password
+            raise ConfigError(
+                f"a URL must have a scheme, got {shown!r}. Did you mean mongodb://{shown}? For a "
+                f"directory, write ./{shown}"
+            )
+    if len(set(map(os.path.realpath, paths))) < len(paths):
         raise same_database()
 
 

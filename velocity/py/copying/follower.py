@@ -27,15 +27,15 @@ FINAL_ROUNDS = 8  # that may still find changes, once the backlog is applied
 
 
 class Follower:
-    def __init__(self, job: Job) -> None:
-        self._job = job
+    def __init__(self, job: Job, stop: Event) -> None:
+        self._job, self._stop = job, stop
         self._catalog_due = 0.0
         self._changes = 0
 
-    def run(self, stop: Event) -> None:
+    def run(self) -> None:
         """Return when `stop` is set and the target is equal to the source."""
-        while not stop.is_set() or self._is_scanning or not self._catalog_due:
-            if not self._round("following") and not self._is_scanning:
+        while not self._stop.is_set() or self._is_scanning or not self._catalog_due:
+            if not self._round() and not self._is_scanning:
                 time.sleep(POLL)
         late, rounds = time.time_ns() + int(LATE * 1e9), 0
         while rounds < FINAL_ROUNDS:
@@ -43,9 +43,8 @@ class Follower:
             if not has_backlog and not self._is_scanning:
                 rounds += 1
                 time.sleep(QUIET)
-            self._job.refresh_source()
             self._catalog_due = 0.0
-            is_active = self._round("finishing")
+            is_active = self._round()
             if not is_active and all(each.is_settled for each in self._mirrors):
                 return
         raise self._failure(is_active)
@@ -58,9 +57,10 @@ class Follower:
     def _is_scanning(self) -> bool:
         return any(each.phase for each in self._mirrors)
 
-    def _round(self, phase: CopyPhase) -> bool:
+    def _round(self) -> bool:
         """Continue one pass, and apply all changes. Return whether the source has changed."""
         job, is_active = self._job, False
+        retried(job.refresh_source)
         if time.monotonic() >= self._catalog_due:
             try:
                 is_active = retried(job.update_catalog)
@@ -78,7 +78,8 @@ class Follower:
         changes = sum(each.changes - count for each, count in before.items())
         self._changes += changes
         if self._catalog_due and not self._is_scanning:
-            caught_up = all(each.is_settled for each in self._mirrors)
+            phase: CopyPhase = "finishing" if self._stop.is_set() else "following"
+            caught_up = all(each.is_caught_up for each in self._mirrors)
             job.options.progress(CopyProgress(phase, None, self._changes, caught_up=caught_up))
         return is_active or bool(changes) or not self._catalog_due
 

@@ -18,10 +18,10 @@ from velocity.py.copying import checks
 from velocity.py.copying.comparison import Comparison
 from velocity.py.copying.definitions import Definition
 from velocity.py.copying.endpoints import TIMEOUT, location, same_database
-from velocity.py.copying.marker import MARKER, Marker
+from velocity.py.copying.marker import Marker
 from velocity.py.copying.mirror import Mirror
 from velocity.py.copying.options import Options
-from velocity.py.records.copying import CopyProgress, CopyReport
+from velocity.py.records.copying import MARKER, CopyProgress, CopyReport
 
 logger = logging.getLogger("velocity")
 
@@ -56,7 +56,7 @@ class Job:
         self.source, self.target, self.options = source, target, options
         self.marker = Marker(target, location(source))
         self.mirrors: dict[str, Mirror] = {}
-        self._written = 0  # by discarded mirrors
+        self._written = self._deleted = 0  # by discarded mirrors
         self._total: tuple[Mirror, int] | None = None
         unfinished = self.marker.sources()
         self._owned = {
@@ -66,6 +66,8 @@ class Job:
         }
         self.refresh_source()
         checks.check_names(source.list_collections(), sorted(self._owned), options)
+        for name in [] if options.overwrite else sorted(self._owned.intersection(target)):
+            retried(partial(checks.check_untouched, target, name, self.marker))
         self.pool = ThreadPoolExecutor(THREADS, "velocity-copy")
 
     def __enter__(self) -> Job:
@@ -108,6 +110,7 @@ class Job:
         """Forget what is known of a collection. The next `update_catalog` starts it again."""
         if mirror := self.mirrors.pop(name, None):
             self._written += mirror.written
+            self._deleted += mirror.deleted
             mirror.close()
 
     def _selected(self) -> dict[str, Collection]:
@@ -143,7 +146,7 @@ class Job:
             self.discard(name)
             comparison = Comparison(checks.keeps_modified(self.target, wanted))
             target = self._created(name, wanted)
-            mirror = Mirror(source, target, wanted, comparison, self.options.follow)
+            mirror = Mirror(source, target, wanted, comparison, self.marker, self.options.follow)
             self.mirrors[name] = mirror
         mirror.definition, mirror.is_defined = wanted, False
         mirror.define()
@@ -170,7 +173,9 @@ class Job:
         if not is_mongodb(self.source._backend) and (not self._total or self._total[0] != mirror):
             self._total = mirror, retried(mirror.source.count)
         result = retried(work)
-        total = self._total and self._total[1]
+        total = self._total and max(self._total[1], mirror.documents)  # the source may be in use
+        if mirror.has_read_all:
+            total, self._total = mirror.documents, None
         self.options.progress(CopyProgress(phase, mirror.source.name, mirror.documents, total))
         return result
 
@@ -204,10 +209,21 @@ class Job:
     def finish(self) -> CopyReport:
         """Verify the definitions, and mark the copy as finished."""
         retried(self._verify_catalog)
+        documents = retried(self._count)
         retried(self.marker.remove)
         mirrors = self.mirrors.values()
         written = self._written + sum(each.written for each in mirrors)
-        return CopyReport(sorted(self.mirrors), sum(each.documents for each in mirrors), written)
+        deleted = self._deleted + sum(each.deleted for each in mirrors)
+        return CopyReport(sorted(self.mirrors), documents, written, deleted)
+
+    def _count(self) -> int | None:
+        """Return the number of documents, without reading them all during a cut-over."""
+        if not self.options.follow:
+            return sum(each.documents for each in self.mirrors.values())
+        for db in (self.source, self.target):
+            if not is_mongodb(db._backend):
+                return sum(db._handle(name).count() for name in self.mirrors)
+        return None
 
     def _verify_catalog(self) -> None:
         self.marker.check()

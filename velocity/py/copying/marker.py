@@ -3,18 +3,23 @@
 It has one document for each collection that a copy may overwrite, with the location of the source
 and a token of the run. It holds no position, because a source that has changed since must be
 compared from its start anyway.
+
+Its `horizon` is raised before each write, to at least the modification times of the documents. A
+later modification time in the target therefore reveals another writer, also after a crash.
 """
 
 from __future__ import annotations
 
 import secrets
+import time
 from contextlib import suppress
+from typing import Any
 
+from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, PermissionDeniedError
 from velocity.py.api.database import VelocityDB
 from velocity.py.copying.endpoints import is_node
-
-MARKER = "_velocity_copy"
+from velocity.py.records.copying import MARKER
 
 
 class Marker:
@@ -22,6 +27,7 @@ class Marker:
         self._target, self.source = target, source
         self._run = secrets.token_hex(8)
         self._claimed: set[str] = set()
+        self._horizons: dict[str, int] = {}
 
     def sources(self) -> dict[str, str]:
         """Return the source of each collection that has an unfinished copy."""
@@ -38,9 +44,30 @@ class Marker:
         marker = self._target.create_collection(
             MARKER, consistency=level, if_not_exists=True, shard=False
         )
-        marker.put_many((name, {"source": self.source, "run": self._run}) for name in names)
+        horizons = {name: max(time.time_ns(), self.horizon(name)) for name in names}
+        fields = {"source": self.source, "run": self._run}
+        marker.put_many((name, {**fields, "horizon": horizons[name]}) for name in names)
         self._claimed.update(names)
+        self._horizons.update(horizons)
         self._flush()
+
+    def horizon(self, name: str) -> int:
+        """Return the latest modification time, in ns, that a copy may have written."""
+        entry = self._target[MARKER].get(name) if MARKER in self._target else None
+        return 0 if entry is None else int(entry["horizon"])
+
+    def announce(self, name: str, documents: list[Document]) -> None:
+        """Call this before writing documents to a collection."""
+        newest = max(each._stamp for each in documents)
+        if newest > self._horizons[name]:
+            self.raise_horizon(name, newest)
+
+    def raise_horizon(self, name: str, newest: int = 0) -> None:
+        """Raise the horizon to the present, or to `newest` if that is later."""
+        horizon = max(newest, time.time_ns())
+        with suppress(NotFoundError):  # another run has finished the copy, which `check` reports
+            self._target[MARKER].update(name, {"$max": {"horizon": horizon}})
+        self._horizons[name] = horizon
 
     def check(self) -> None:
         """Raise ConflictError unless this run still has all its collections."""
@@ -75,5 +102,5 @@ class Marker:
             self._target.flush()
 
 
-def _entries(db: VelocityDB) -> dict[str, dict[str, str]]:
+def _entries(db: VelocityDB) -> dict[str, dict[str, Any]]:
     return {each.id: each.to_dict() for each in db[MARKER].scan()} if MARKER in db else {}

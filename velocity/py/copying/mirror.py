@@ -16,10 +16,12 @@ from collections.abc import Iterator
 from concurrent.futures import Executor
 from contextlib import ExitStack, closing
 
+from velocity._core.document import Document
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
 from velocity.py.copying.comparison import Comparison, Pair, pairs
 from velocity.py.copying.definitions import Definition, redefine
+from velocity.py.copying.marker import Marker
 from velocity.py.copying.pages import after, equal_runs
 from velocity.py.copying.writer import IN_FLIGHT, BatchWriter, Sizes, deletion, read_batches, store
 from velocity.py.embedded.watch import Watch
@@ -37,7 +39,9 @@ class Mirror:
     Attributes:
         phase: The kind of the current pass, or None after the last one.
         documents: The number of source documents that the current or last pass has read.
+        has_read_all: Whether the last step ended a pass.
         written: The number of writes and deletions.
+        deleted: The number of documents that passes found only in the target.
         changed: The ids that must be written.
         unverified: The ids that must be compared.
         is_defined: Whether the copy has the schema and indexes of `definition`.
@@ -52,15 +56,17 @@ class Mirror:
         target: Collection,
         definition: Definition,
         comparison: Comparison,
+        marker: Marker,
         follow: bool,
     ) -> None:
         self.source, self.target, self.definition = source, target, definition
-        self._comparison = comparison
+        self._comparison, self._marker = comparison, marker
         self.phase: CopyPhase | None = "copying"
-        self.documents = self.written = self.changes = self.newest = 0
+        self.documents = self.written = self.deleted = self.changes = self.newest = 0
         self.changed: Sizes = {}
         self.unverified: Sizes = {}
-        self.is_defined = self.is_behind = self._repeats = False
+        self.is_defined = self.is_behind = self.has_read_all = False
+        self._repeats = self._has_rejected = False
         self._position = b""
         self._streams = ExitStack()
         self._source_changes = self._streams.enter_context(source.watch()) if follow else None
@@ -70,6 +76,11 @@ class Mirror:
         self._streams.close()
 
     @property
+    def is_caught_up(self) -> bool:
+        """Whether all reported changes are written. Under steady updates, it never settles."""
+        return self.is_defined and not (self.phase or self.is_behind or self._has_rejected)
+
+    @property
     def is_settled(self) -> bool:
         """Whether all that is known to differ has been written and verified."""
         pending = self.phase or self.changed or self.unverified or self.is_behind
@@ -77,12 +88,14 @@ class Mirror:
 
     def define(self) -> SchemaError | UniqueError | None:
         """Apply the definition. Return the error if outdated documents prevent that."""
+        if self.is_defined:
+            return None
         try:
-            if not self.is_defined:
-                redefine(self.target, self.definition)
-                self.is_defined = True
+            redefine(self.target, self.definition)
         except (SchemaError, UniqueError) as error:
             return error
+        self._marker.raise_horizon(self.target.name)  # evolve may have rewritten documents
+        self.is_defined = True
         return None
 
     # --- passes ---
@@ -94,14 +107,16 @@ class Mirror:
 
     def step(self, pool: Executor) -> None:
         """Continue the pass, and write the differences that it finds."""
-        difference, written = self._comparison.difference, 0
+        difference, written, deleted = self._comparison.difference, 0, 0
         span = _Span(self, pool)
-        with BatchWriter(self.target, pool, 1 if self.definition.has_unique else IN_FLIGHT) as out:
+        with BatchWriter(self._store, pool, 1 if self.definition.has_unique else IN_FLIGHT) as out:
             for id, original, copy in span:
                 if original is None or copy is None or difference(original, copy):
                     out.add(deletion(id) if original is None else original)
                     written += 1
+                    deleted += original is None
         self.written += written
+        self.deleted += deleted
         self.changed.update(out.rejected)
         if len(self.changed) > PENDING_MAX:
             self.changed, self._repeats = {}, True
@@ -114,7 +129,12 @@ class Mirror:
         self._advance(span)
         return found
 
+    def _store(self, documents: list[Document]) -> list[Document]:
+        self._marker.announce(self.target.name, documents)
+        return store(self.target, documents)
+
     def _advance(self, span: _Span) -> None:
+        self.has_read_all = span.rest is None
         self.documents = span.documents + (self.documents if self._position else 0)
         if span.rest is not None:
             self._position = span.rest
@@ -135,6 +155,7 @@ class Mirror:
             if event.document is not None:
                 self.newest = max(self.newest, event.document._stamp)
         self.write_changed()
+        self._has_rejected = bool(self.changed)
         for _ in self._events(self._target_changes, self.unverified):
             pass
         for ids in read_batches(self.unverified):
@@ -150,7 +171,7 @@ class Mirror:
         for ids in read_batches(self.changed):
             found = zip(ids, self.source.get_many(ids))
             documents = {id: deletion(id) if each is None else each for id, each in found}
-            for rejected in store(self.target, list(documents.values())):
+            for rejected in self._store(list(documents.values())):
                 del documents[rejected.id]
             self.written += len(documents)
             for id, document in documents.items():

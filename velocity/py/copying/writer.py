@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Executor, Future, wait
 
 from velocity._core.document import Document
@@ -71,14 +71,16 @@ def store(target: Collection, documents: list[Document]) -> list[Document]:
 class BatchWriter:
     """Collects documents with distinct ids, and writes them in the background.
 
-    Leaving its `with` block waits for all writes.
+    Leaving its `with` block waits for all writes. `write` stores one batch, as `store` does.
 
     Attributes:
         rejected: The documents that `store` has rejected.
     """
 
-    def __init__(self, target: Collection, pool: Executor, in_flight: int) -> None:
-        self._target, self._pool, self._in_flight = target, pool, in_flight
+    def __init__(
+        self, write: Callable[[list[Document]], list[Document]], pool: Executor, in_flight: int
+    ) -> None:
+        self._write, self._pool, self._in_flight = write, pool, in_flight
         self._batch: list[Document] = []
         self._size = 0
         self._writes: deque[Future[list[Document]]] = deque()
@@ -104,7 +106,7 @@ class BatchWriter:
     def _send(self) -> None:
         if self._batch:
             self._wait(self._in_flight - 1)
-            self._writes.append(self._pool.submit(store, self._target, self._batch))
+            self._writes.append(self._pool.submit(self._write, self._batch))
             self._batch, self._size = [], 0
 
     def _wait(self, remaining: int) -> None:

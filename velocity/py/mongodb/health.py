@@ -11,10 +11,15 @@ from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.statistics import storage_by_shard
 from velocity.py.monitoring.alerts import space_alert
+from velocity.py.records.copying import MARKER
 
 TIMEOUT_MAX = 20.0  # seconds; a router gives up on a shard, and names it, after 15
 LIFETIME, LIFETIME_MAX = "transactionLifetimeLimitSeconds", 30
 _FAILURES = ConfigError, PermissionDeniedError, StorageError, UnavailableError
+_UNFINISHED = (
+    "warning: a copy to this database is unfinished, so its data may be incomplete or outdated. "
+    "Finish `velocity copy` before using it"
+)
 
 
 def checks(connection: Connection) -> dict[str, str]:
@@ -37,10 +42,11 @@ def checks(connection: Connection) -> dict[str, str]:
         return found | {"shards": _outage(connection, seconds, error)}
     try:
         with connection.call(seconds):
-            connection.collection(CATALOG).find_one({}, ["_id"])
+            marker = connection.collection(CATALOG).find_one({"name": MARKER, "state": "live"})
     except _FAILURES as error:
         return found | {"storage": f"cannot read the catalog: {error}"}
-    return found | {"storage": "ok", "settings": _settings(connection, seconds)}
+    copy = "ok" if marker is None else _UNFINISHED
+    return found | {"storage": "ok", "copy": copy, "settings": _settings(connection, seconds)}
 
 
 def _disks(shards: Mapping[str, Stored]) -> str:

@@ -26,6 +26,12 @@ if TYPE_CHECKING:
 TRANSACTION_MAX = 1000  # documents
 STORED_MAX = 16 << 20  # bytes of BSON
 SAFE_SIZE = 256 << 10  # bytes in our encoding, which can be many times as compact
+INDEXES_MAX = 64  # of a MongoDB collection
+
+
+def indexes_max(backend: MongoBackend, sharded: bool) -> int:
+    """Return the number of indexes that remain after those on the id, expiry and shard key."""
+    return INDEXES_MAX - (3 if sharded and backend.connection.is_sharded else 2)
 
 
 def check_size(document: Document) -> None:

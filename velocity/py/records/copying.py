@@ -1,9 +1,11 @@
-"""The progress and the result of a copy."""
+"""The progress and the result of a copy, and the name of its marker."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Literal
+
+MARKER = "_velocity_copy"  # a collection that the target has until its copies are finished
 
 CopyPhase = Literal["copying", "verifying", "following", "finishing"]
 
@@ -20,7 +22,9 @@ class CopyProgress:
         documents: The number of its documents read so far. In the last two phases, the number of
             changes received from the source.
         total: The number of documents in the collection, or None if counting them is expensive.
-        caught_up: Whether all changes that the source has reported are applied and verified.
+            It is never below `documents`, and equals it once the collection has been read.
+        caught_up: Whether all collections are verified, and all changes that the source has
+            reported are applied. The latest changes are verified later.
     """
 
     phase: CopyPhase
@@ -36,11 +40,14 @@ class CopyReport:
 
     Attributes:
         collections: The names of the copied collections, sorted.
-        documents: The number of documents in their full verification. With `follow`, later
-            changes are verified individually and are not included.
+        documents: The number of their documents. It is None after `follow` between two MongoDB
+            databases, where counting would prolong the cut-over.
         written: The number of writes and deletions that this run sent to the target.
+        deleted: The number of those deletions that removed a document which only the target had,
+            as after resuming or `overwrite`. Deletions that `follow` applied are not included.
     """
 
     collections: list[str]
-    documents: int
+    documents: int | None
     written: int
+    deleted: int = 0

@@ -52,6 +52,9 @@ class Progress:
     def show(self, count: int) -> None:
         self._bar.update(count - self._bar.n)
 
+    def resize(self, total: int | None) -> None:
+        self._bar.total = total
+
     def end(self, count: int) -> None:
         self.show(count)
         self._bar.leave = True

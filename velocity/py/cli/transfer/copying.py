@@ -10,26 +10,32 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import Any
 
-from velocity._core.errors import ConflictError, DatabaseLockedError
+from velocity._core.errors import ConfigError, ConflictError, DatabaseLockedError, NotFoundError
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.registry import is_mongodb
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import MONGODB, check_exists, connect_with, through_owner
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import TOKEN_VARIABLE, add_command, add_json, add_tls, token_of
+from velocity.py.cli.common.redaction import redacted
 from velocity.py.copying import endpoints
 from velocity.py.copying.copy import copy
-from velocity.py.records.copying import CopyProgress
+from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
 
 LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
 
 _TLS = "tls_ca", "tls_cert", "tls_key"
 _PLACES = "data directory, HOST:PORT, unix:PATH or URL"
+_UNFINISHED = (
+    "velocity copy: the copy is unfinished. Do not start programs on the target until a copy has "
+    "exited with code 0. To resume, run the same command again"
+)
 
 
 def add_commands(commands: Any) -> None:
@@ -82,13 +88,35 @@ def _add_connection(group: Any) -> None:
 
 def run_copy(options: argparse.Namespace) -> int:
     places = [os.path.expanduser(each) for each in (options.source, options.target)]
-    endpoints.check_distinct_paths(*places)
+    endpoints.check_paths(*places)
     with ExitStack() as stack:
         source = stack.enter_context(_open("source", places[0], options))
         target = stack.enter_context(_open("target", places[1], _for_target(options)))
         stack.enter_context(_printing_warnings())
+        ends = f"from {_name(places[0], source)} to {_name(places[1], target)}"
+        stop = stack.enter_context(_stop_on_signals()) if options.follow else None
         try:
-            report = copy(
+            report = _copy(source, target, options, stop)
+        except ConflictError as error:
+            print_notice(f"velocity copy: {error}".replace("follow=True", "--follow"))
+            return 1
+        except BrokenPipeError:  # of stderr. Other commands end with 0 when their reader leaves
+            return 1
+    print_result(options, vars(report), _summary(report, ends))
+    return 0
+
+
+def _copy(
+    source: VelocityDB,
+    target: VelocityDB,
+    options: argparse.Namespace,
+    stop: threading.Event | None,
+) -> CopyReport:
+    """Run the copy. Print a warning if it ends early, unless it is rejected at the start."""
+    display = _Display()
+    try:
+        with closing(display):
+            return copy(
                 source,
                 target,
                 collections=options.collection,
@@ -96,20 +124,31 @@ def run_copy(options: argparse.Namespace) -> int:
                 consistency=options.consistency,
                 overwrite=options.overwrite,
                 follow=options.follow,
-                stop=stack.enter_context(_stop_on_signals()) if options.follow else None,
-                progress=stack.enter_context(closing(_Display())).show,
+                stop=stop,
+                progress=display.show,
             )
-        except ConflictError as error:
-            print_notice(f"velocity copy: {error}".replace("follow=True", "--follow"))
-            return 1
+    except BaseException as error:
+        if display.has_started or not isinstance(error, (ConfigError, NotFoundError)):
+            with suppress(OSError):  # after SIGHUP, the terminal may be gone
+                print_notice(_UNFINISHED)
+        raise
+
+
+def _name(place: str, db: VelocityDB) -> str:
+    """Return the name of an end, without credentials."""
+    if is_mongodb(db._backend):
+        return endpoints.location(db)
+    return redacted(place) if endpoints.is_address(place) else os.path.abspath(place)
+
+
+def _summary(report: CopyReport, ends: str) -> str:
+    figures = [] if report.documents is None else [counted(report.documents, "documents")]
+    figures.append(counted(report.written, "writes"))
     collections = counted(len(report.collections), "collections")
-    print_result(
-        options,
-        vars(report),
-        f"copied and verified {collections}: {counted(report.documents, 'documents')}, "
-        f"{counted(report.written, 'writes')}",
-    )
-    return 0
+    text = f"copied and verified {collections} {ends}: {', '.join(figures)}"
+    if report.deleted:
+        text += f"\ndeleted {counted(report.deleted, 'documents')} that only the target had"
+    return text
 
 
 def _for_target(options: argparse.Namespace) -> argparse.Namespace:
@@ -178,10 +217,21 @@ class _Display:
         self._bar: Progress | None = None
         self._is_ready = False
         self._line_due = 0.0
+        self._line = self._printed = ""
+
+    @property
+    def has_started(self) -> bool:
+        return self._bar is not None
 
     def close(self) -> None:
         if self._bar is not None:
+            self._print_line()
             self._bar.end(self._count)
+
+    def _print_line(self) -> None:
+        if self._line != self._printed and not sys.stderr.isatty():
+            self._printed, self._line_due = self._line, time.monotonic() + LINE_INTERVAL
+            print_notice(self._line)
 
     def show(self, state: CopyProgress) -> None:
         label = f"{state.phase} {state.collection or 'changes'}"
@@ -189,12 +239,13 @@ class _Display:
             self.close()
             self._line_due = 0.0
             self._label, self._bar = label, Progress(label, state.total)
-        is_news = state.collection is not None or state.documents not in (0, self._count)
-        if is_news and time.monotonic() >= self._line_due and not sys.stderr.isatty():
-            self._line_due = time.monotonic() + LINE_INTERVAL
+        if state.collection is not None or state.documents:
             total = "" if state.total is None else f" of {state.total:,}"
-            print_notice(f"{label}: {state.documents:,}{total}")
+            self._line = f"{label}: {state.documents:,}{total}"
+        if time.monotonic() >= self._line_due:
+            self._print_line()
         self._count = state.documents
+        self._bar.resize(state.total)
         self._bar.show(state.documents)
         if state.phase != "following":
             self._is_ready = False
