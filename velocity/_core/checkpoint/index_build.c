@@ -19,9 +19,11 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
                     (const char *)record_id(record));
 }
 
-/* Make the index available to readers, or remove it after a failure. */
-static vel_status finish(vel_engine *e, vel_index *ix, vel_status status, vel_error *error) {
-    if (!status) status = index_check_unique(e, ix, error);
+/* Make the index available to readers, or remove it after a failure. `committed`: as for
+ * index_check_unique. */
+static vel_status finish(vel_engine *e, vel_index *ix, bool committed, vel_status status,
+                         vel_error *error) {
+    if (!status) status = index_check_unique(e, ix, committed, error);
     pthread_mutex_lock(&e->commit_lock);
     if (!status) status = index_build_status(e, ix);
     if (status) index_remove(e, ix);
@@ -55,7 +57,9 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
     if (status) return status;
     vel_index *ix;
     status = begin(e, c, d, 0, &ix, error);
-    if (!status && (status = finish(e, ix, index_grow(e, ix, error), error))) index_release(ix);
+    bool committed = e->options.read_only;  /* it builds only the owner's indexes */
+    if (!status && (status = finish(e, ix, committed, index_grow(e, ix, error), error)))
+        index_release(ix);
     engine_leave(e);
     if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
         return index_create(e, c, d, out, error);
@@ -105,7 +109,7 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
         if (status || index_state_of(indexes[i]) != INDEX_READY)
-            status = finish(e, indexes[i], status, error);
+            status = finish(e, indexes[i], true, status, error);
         index_release(indexes[i]);
     }
     free(indexes);

@@ -134,7 +134,7 @@ vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
     return index_state_of(ix) == INDEX_DROPPED || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
 }
 
-vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
+vel_status index_check_unique(vel_engine *e, vel_index *ix, bool committed, vel_error *error) {
     search w = {.e = e, .ix = ix, .error = error};
     conflicts found = {NULL, &found.first, 0};
     pthread_mutex_lock(&e->commit_lock);
@@ -142,7 +142,7 @@ vel_status index_check_unique(vel_engine *e, vel_index *ix, vel_error *error) {
     pthread_mutex_unlock(&e->commit_lock);
     /* A rolled-back write would stay in an index that covered its document only after the write. */
     vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
-    if (status || !ix->unique) return status;
+    if (status || !ix->unique || committed) return status;
     status = find_conflicts(&w, &found);
     buffer_free(&w.cold);
     if (!status && found.count) return index_refuse(ix, found.first, error);

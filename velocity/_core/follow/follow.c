@@ -63,7 +63,8 @@ static void record_result(vel_follower *f, vel_status status, const vel_error *e
     bool failed = status < 0 && status != VEL_E_CLOSED;
     const char *what = error->what[0] ? error->what : "out of memory";
     if (failed && !f->failure[0])
-        vel_report(REPORT_WARNING, error->path, "cannot apply the owner's writes: %s", what);
+        vel_report(REPORT_WARNING, error->path[0] ? error->path : f->e->directory->path,
+                   "cannot apply the owner's writes: %s", what);
     snprintf(f->failure, sizeof f->failure, "%s", failed ? what : "");
 }
 

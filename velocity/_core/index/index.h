@@ -11,6 +11,10 @@
  * the entries for their common keys, which remain until both are deleted. A shared entry is counted
  * once, and building a unique index does not detect that it is shared.
  *
+ * Uniqueness is checked once, when a write or a new index is committed. Readers must not rely on
+ * it: an expired document keeps its entries while another document has its key, and replay passes
+ * through states that never existed.
+ *
  * Bounds: no key is a prefix of another, and none starts with FF. So a key followed by INDEX_AFTER
  * bytes of FF is greater than every entry that starts with this key, and less than all later
  * entries. All entries with the leading values k are in [k, k FF..FF).
@@ -249,6 +253,7 @@ typedef struct {
     bool in_table;            /* the document existed before the batch */
     bool collision;           /* the batch already changed another document with this hash */
     bool no_collision;        /* set by index_plan: no other document has this hash */
+    bool committed;           /* replayed from the log, so uniqueness is not checked again */
 } index_write;
 
 /* Record the changes that an operation will make to its collection's indexes, without applying

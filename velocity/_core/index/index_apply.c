@@ -252,7 +252,7 @@ static vel_status plan_difference(vel_engine *e, vel_index *ix, const index_writ
                                   const index_keys *before, const index_keys *after, int64_t now,
                                   bool nonblock, vel_error *error) {
     vel_status status = VEL_OK;
-    bool checks = ix->unique && index_state_of(ix) != INDEX_BUILDING;
+    bool checks = ix->unique && !w->committed && index_state_of(ix) != INDEX_BUILDING;
     for (size_t i = 0, j = 0; !status && (i < before->count || j < after->count);) {
         int order = compare_spans(before, i, after, j);
         const index_key_span *span = order < 0 ? &index_keys_spans(before)[i]

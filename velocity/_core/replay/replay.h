@@ -1,9 +1,9 @@
 /* replay.h: applies log frames to the in-memory state: the log tail when a database is opened, and
  * the owner's writes in a read-only follower.
  *
- * The preconditions of a write were checked when its frame was written, and are not checked again.
- * A document gets a cold block that holds its log pointer; keydir/read.h reads the record from
- * there.
+ * The preconditions of a write and the unique indexes were checked when its frame was written, and
+ * are not checked again. A document gets a cold block that holds its log pointer; keydir/read.h
+ * reads the record from there.
  *
  * Threads: requires commit_lock.
  */

@@ -350,7 +350,7 @@ static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     index_body changes = {b->merged.size ? given_body(b, &b->merged) : NULL, b->merged.size};
     index_write x = {w->collection, (uint32_t)i, w->hash, w->id, w->id_size,
                      stored_body(b, before), stored_body(b, p), changes, !before->present,
-                     p->previous != 0, before->old.ref != 0, b->collision, false};
+                     p->previous != 0, before->old.ref != 0, b->collision, false, false};
     return index_plan(b->e, &x, b->now, b->nonblock, b->error);
 }
 

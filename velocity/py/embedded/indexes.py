@@ -23,13 +23,7 @@ from velocity._core.engine import (
     index_names,
     is_follower,
 )
-from velocity._core.errors import (
-    MemoryLimitError,
-    NotFoundError,
-    QueryError,
-    SchemaError,
-    UniqueError,
-)
+from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, SchemaError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
@@ -250,7 +244,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
             try:
                 if stored["name"] not in kept:
                     create_index(collection, *definition_of(stored))
-            except (MemoryLimitError, NotFoundError, SchemaError, UniqueError):
+            except (MemoryLimitError, NotFoundError, SchemaError):
                 complete = False
         if obsolete or len(kept) < len(definitions):
             clear_plan_cache(collection)
