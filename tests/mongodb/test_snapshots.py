@@ -40,11 +40,14 @@ def url():
         yield url
 
 
-@pytest.fixture(scope="module")
-def forgetful():
+@pytest.fixture(scope="module", params=["sharded", "replica set"])
+def forgetful(request):
     """The URL of a database whose snapshots expire after a second."""
     with new_servers("minSnapshotHistoryWindowInSeconds=1") as servers:
-        yield f"mongodb://{servers.sharded_cluster()}/shop"
+        if request.param == "sharded":
+            yield f"mongodb://{servers.sharded_cluster()}/shop"
+        else:
+            yield f"mongodb://127.0.0.1:{servers.replica_set('rs')[0]}/shop"
 
 
 @pytest.fixture(autouse=True)
@@ -136,7 +139,7 @@ def test_a_summary_by_the_server_reads_a_snapshot(db, monkeypatch, call):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", QUERIES)
+@pytest.mark.parametrize("name", ["find", "count", "sorted pipeline", "distinct", "column"])
 def test_a_query_outlasts_its_snapshot(forgetful, name):
     with velocity.connect(forgetful, timeout=TIMEOUT) as db:
         things = filled(db)

@@ -15,13 +15,14 @@ from typing import Any, TypeVar
 from velocity._core.errors import UnavailableError
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.connection import StoredCollection
-from velocity.py.mongodb.errors import AbortedError, RejectedError
+from velocity.py.mongodb.errors import RejectedError
 from velocity.py.mongodb.source import Source
 
 T = TypeVar("T")
 
-# The server's error codes: a snapshot is too old or unavailable, or precedes a migration.
-_EXPIRED = {239, 246, 250, 272}
+# The server's error codes: a snapshot is too old or unavailable, or precedes a migration. After
+# the first batch, a router reports only that the cursor is gone.
+_EXPIRED = {43, 239, 246, 250, 272}
 
 _is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
 
@@ -55,7 +56,7 @@ def reading(
     else:
         try:
             yield source.connection.collection(source.definition.stored_name, "snapshot"), {}
-        except (AbortedError, RejectedError) as error:
-            if error.code not in _EXPIRED:
+        except (UnavailableError, RejectedError) as error:
+            if getattr(error.__cause__, "code", None) not in _EXPIRED:
                 raise
             raise _ExpiredError(str(error), "not-applied") from error
