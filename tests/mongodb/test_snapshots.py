@@ -10,7 +10,7 @@ from pymongo.errors import OperationFailure
 import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import eventually
-from velocity.py.mongodb import queries
+from velocity.py.mongodb import queries, snapshots
 from velocity.py.mongodb.commands import Commands
 
 COUNT, BATCH = 200, 10
@@ -123,19 +123,23 @@ def test_a_query_finds_each_document_once_while_its_entry_moves(db, other, name)
     assert len(cursors) == 1
 
 
-@pytest.mark.parametrize("call", ["count", "group"])
-def test_a_summary_by_the_server_reads_a_snapshot(db, monkeypatch, call):
-    things, started, concerns = filled(db), Commands.started, []
+@pytest.mark.parametrize("stage", [{"$count": "n"}, {"$group": {"_id": None, "n": {"$sum": 1}}}])
+def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkeypatch, stage):
+    things, started, sent = filled(db), Commands.started, []
 
     def record(self, event):
         if event.command_name == "aggregate":
-            concerns.append(event.command["readConcern"]["level"])
+            sent.append((event.command["readConcern"]["level"], event.command.get("hint")))
         started(self, event)
 
+    def summarize():
+        assert things.aggregate([{"$match": ALL}, stage])[0]["n"] == COUNT
+        if len(sent) == 1:
+            raise snapshots._ExpiredError("expired", "not-applied")
+
     monkeypatch.setattr(Commands, "started", record)
-    stage = {"$count": "n"} if call == "count" else {"$group": {"_id": None, "n": {"$sum": 1}}}
-    assert things.aggregate([{"$match": ALL}, stage])[0]["n"] == COUNT
-    assert concerns == ["snapshot"]
+    snapshots.repeating(summarize)
+    assert sent == [("snapshot", None), ("majority", "_id_")]
 
 
 @pytest.mark.slow
