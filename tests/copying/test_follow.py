@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import random
+import subprocess
+import sys
 import threading
 
 import pytest
 
 import velocity
 from support.copying import MARKER, Interrupted, check_live_move, churn, contents, fill, follow
+from support.waiting import DEADLINE
 from velocity.py.copying import follower, job, mirror, writer
 from velocity.py.embedded import follower as read_only
 
@@ -93,14 +96,13 @@ def test_it_catches_up_with_a_document_that_changes_during_every_write(source, t
 def test_a_read_only_source_is_current_when_the_copy_has_caught_up(target, tmp_path, monkeypatch):
     monkeypatch.setattr(read_only, "_follow", lambda reference: None)  # a stalled thread
 
-    def write():
-        owner["users"].put("new", {"seat": 99})
-        owner.flush()
+    def write():  # reads follow an owner in the same process without that thread
+        words = [sys.executable, "-m", "velocity", "put", "-d", tmp_path, "things", "new", "{}"]
+        subprocess.run(words, check=True, timeout=DEADLINE)
 
     with velocity.open(tmp_path) as owner:
         fill(owner)
-        owner.flush()
-        follow(tmp_path, target, write, lambda: target["users"]["new"])
+    follow(tmp_path, target, write, lambda: target["things"]["new"])
 
 
 def test_the_report_counts_the_documents_at_the_end(source, target):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import sys
 from collections.abc import Mapping
+from typing import TYPE_CHECKING, cast
 
 from velocity._core.errors import ConfigError, NotFoundError, SchemaError
 from velocity._core.suggestions import did_you_mean
@@ -19,6 +20,9 @@ from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options
 from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency
+
+if TYPE_CHECKING:
+    from velocity.py.mongodb.backend import MongoBackend
 
 logger = logging.getLogger("velocity")
 
@@ -88,7 +92,8 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
     if is_mongodb(target._backend):
         from velocity.py.mongodb.loading import indexes_max  # imports pymongo
 
-        if definition.index_count > (limit := indexes_max(target._backend, definition.sharded)):
+        limit = indexes_max(cast("MongoBackend", target._backend), definition.sharded)
+        if definition.index_count > limit:
             raise ConfigError(
                 f"collection {name!r} must have at most {limit} indexes in MongoDB, got "
                 f"{definition.index_count}. Drop indexes in the source, {_EXCLUDE}"
