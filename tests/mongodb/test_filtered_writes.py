@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 from types import SimpleNamespace
 
+import pymongo
 import pytest
 
 import velocity
+from support.interleaving import after
 from support.mongodb import TIMEOUT
-from velocity.py.mongodb import matches, transactions
+from velocity.py.mongodb import commit, matches, transactions
 
 WAITING = {"state": "waiting"}
 CALLS = {
@@ -26,19 +29,109 @@ def jobs(db):
 
 @pytest.mark.parametrize("call", CALLS)
 def test_conflicts_end_at_the_timeout(jobs, other, monkeypatch, call):
-    theirs, run, writes = other["jobs"], transactions.run, []
+    theirs, run, rivals = other["jobs"], transactions.run, []
 
     def always_conflicting(connection, work, seconds):
         def late(session):
             jobs._source.documents.find_one({"_id": "a"}, session=session)
-            writes.append(theirs.update("a", {"$inc": {"n": 1}}))
-            assert len(writes) < 10
+            rivals.append(theirs.update("a", {"$inc": {"n": 1}}))
+            assert len(rivals) < 10
             return work(session)
 
         return run(connection, late, seconds)
 
     monkeypatch.setattr(transactions, "run", always_conflicting)
-    monkeypatch.setattr(matches, "time", SimpleNamespace(monotonic=lambda: len(writes) * TIMEOUT))
+    monkeypatch.setattr(matches, "time", SimpleNamespace(monotonic=lambda: len(rivals) * TIMEOUT))
     with pytest.raises(velocity.ConflictError, match="timeout of .* Nothing was changed.* limit"):
         CALLS[call](jobs)
     assert jobs.count(WAITING) == 4
+
+
+@contextlib.contextmanager
+def after_each_search(jobs, *actions):
+    """Call the next action after each search. The last one is repeated."""
+    find, searches = jobs._backend.find, []
+
+    def interrupted(*args, **kwargs):
+        found = find(*args, **kwargs)
+        assert len(searches) < 10
+        searches.append(actions[min(len(searches), len(actions) - 1)]())
+        return found
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(jobs._backend, "find", interrupted)
+        yield
+
+
+def increment(other, id="a"):
+    return lambda: other["jobs"].update(id, {"$inc": {"n": 1}})
+
+
+def numbers(jobs):
+    return {each.id: each["n"] for each in jobs.scan()}
+
+
+def test_an_update_succeeds_though_a_match_changes_after_every_search(jobs, other):
+    with jobs.watch() as watch, after_each_search(jobs, increment(other)):
+        assert jobs.update_where(WAITING, {"$inc": {"n": 10}}) == 4
+        jobs.put("end", {"n": 0})
+        events = [watch.next(TIMEOUT).id for _ in range(7)]
+    assert sorted(events) == [*"aaabcd", "end"]
+    assert numbers(jobs) == {"a": 12, "b": 10, "c": 10, "d": 10, "end": 0}
+    assert [jobs[id].version for id in "ab"] == [4, 2]
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_documents_that_have_stopped_matching_are_skipped(jobs, other, call):
+    def remove():
+        other["jobs"].update("a", {"state": "running"})
+        other["jobs"].delete("b")
+
+    with after_each_search(jobs, increment(other), remove):
+        assert CALLS[call](jobs) == 2
+    done = {"c": "done", "d": "done"} if call == "update_where" else {}
+    assert {each.id: each["state"] for each in jobs.scan()} == {"a": "running", **done}
+
+
+def test_other_matches_replace_them_up_to_the_limit(jobs, other):
+    def remove():
+        other["jobs"].update("a", {"state": "running"})
+
+    with after_each_search(jobs, increment(other), remove):
+        assert jobs.delete_where(WAITING, limit=2) == 2
+    assert list(numbers(jobs)) == ["a", "d"]
+
+
+def test_the_matches_are_locked_before_they_are_read(jobs, other):
+    documents = other["jobs"]._source.documents
+
+    def write():
+        with documents.database.client.start_session() as session, session.start_transaction():
+            with pytest.raises(pymongo.errors.OperationFailure, match="WriteConflict"):
+                documents.delete_one({"_id": "d"}, session=session)
+            session.abort_transaction()
+
+    with after_each_search(jobs, increment(other)), after(commit, "lock_documents", write):
+        assert jobs.delete_where(WAITING) == 4
+
+
+def test_a_locked_write_obeys_a_new_unique_index(jobs, other):
+    jobs.put_many((id, {**WAITING, "n": 10 * n}) for n, id in enumerate("abcd"))
+    jobs.put("z", {"n": 101})
+    new_index = after(
+        jobs._backend.definitions, "current", lambda: other["jobs"].create_index("n", unique=True)
+    )
+
+    def second():
+        stack.enter_context(new_index)
+
+    with contextlib.ExitStack() as stack:
+        with after_each_search(jobs, increment(other), second, lambda: None):
+            with pytest.raises(velocity.UniqueError):
+                jobs.update_where(WAITING, {"$inc": {"n": 100}})
+    assert numbers(jobs) == {"a": 1, "b": 10, "c": 20, "d": 30, "z": 101}
+    with after_each_search(jobs, increment(other)):
+        assert jobs.update_where(WAITING, {"$inc": {"n": 200}}) == 4
+    jobs.insert("free", {"n": 10})
+    with pytest.raises(velocity.UniqueError):
+        jobs.insert("taken", {"n": 210})

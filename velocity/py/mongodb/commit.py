@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pymongo import DeleteOne, ReplaceOne, UpdateOne
+from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError
@@ -21,7 +21,7 @@ from velocity.py.mongodb.definition import without_pending
 from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.layout import encode_record
 from velocity.py.mongodb.searches import Searches
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.source import IDS_MAX, Source
 from velocity.py.mongodb.unique import UniqueKeys, release
 
 
@@ -83,6 +83,30 @@ def commit(
     return transactions.run(connection, work, seconds)
 
 
+def write_in(stages: StagePool, source: Source, change: Change, session: ClientSession) -> bool:
+    """Apply a change in an open transaction, which must be aborted if the result is False."""
+    return _Part(stages, source, change).write(session)
+
+
+def lock_documents(source: Source, ids: Sequence[str]) -> bool:
+    """Make other writers wait for the source's transaction. Return False if it is outdated."""
+    lock = _lock(source.definition.generation)
+    groups = (ids[at : at + IDS_MAX] for at in range(0, len(ids), IDS_MAX))
+    updates = [UpdateMany({"_id": {"$in": group}}, lock) for group in groups]
+    try:
+        with source.call(writes=True):
+            source.documents.bulk_write(updates, ordered=False, session=source.session)
+    except RejectedError as error:
+        if error.code != VALIDATION_FAILED:
+            raise
+        return False
+    return True
+
+
+def _lock(generation: int) -> dict[str, Any]:
+    return {"$inc": {"_v.l": 1}, "$set": {"_v.g": generation}}
+
+
 def validate_searches(
     sources: Sequence[Source], searches: Mapping[int, Searches], session: ClientSession
 ) -> bool:
@@ -115,10 +139,9 @@ def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bo
     absent = [id for id in locked if not stamps[id]]
     inserts = [each for each in puts if not stamps[each["_id"]]]
     inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]
-    lock = {"$inc": {"_v.l": 1}, "$set": {"_v.g": generation}}
     others: list[Any] = [
         *(ReplaceOne(unchanged(each["_id"]), each) for each in puts if stamps[each["_id"]]),
-        *(UpdateOne(unchanged(id), lock) for id in locked if stamps[id]),
+        *(UpdateOne(unchanged(id), _lock(generation)) for id in locked if stamps[id]),
         *(DeleteOne(unchanged(id)) for id in change.deletes),
         *(DeleteOne({"_id": id}) for id in absent),
     ]

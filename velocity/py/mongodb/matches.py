@@ -1,20 +1,98 @@
-"""Writes the matches of `update_where` and `delete_where` while others write them, too."""
+"""Writes the matches of `update_where` and `delete_where` while others write them, too.
+
+The first attempt is an ordinary batch. Any write to a match before its commit fails it, so a large
+one would never succeed on a busy collection. Later attempts lock the matches first, and then read
+and write them in the same MongoDB transaction.
+"""
 
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable, Sequence
+from functools import partial
 
+from pymongo.client_session import ClientSession
+
+from velocity._core.document import Document
+from velocity._core.engine import make_documents
+from velocity._core.errors import ConflictError
+from velocity._core.filter import Filter
+from velocity.py.api.backend import Op
 from velocity.py.api.filtered_writes import FilteredWrite
+from velocity.py.backends.storage import writes
+from velocity.py.backends.storage.primitives import Record
+from velocity.py.backends.storage.reads import live
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.mongodb import commit, holders, transactions
 from velocity.py.mongodb.querying import QueryingCollection
+from velocity.py.mongodb.source import Source
 
 
 def write(collection: QueryingCollection, call: FilteredWrite) -> int:
-    """Return the number of documents written. Retry for the timeout after the first conflict."""
-    backend, deadline = collection._backend, None
-    timeout = backend.connection.timeout
-    while deadline is None or time.monotonic() < deadline:
-        found = backend.find(collection, call.filter, limit=call.limit)
-        if (count := call.attempt(found, backend.apply)) is not None:
-            return count
-        deadline = deadline or time.monotonic() + timeout
-    raise call.given_up(f"all attempts within the timeout of {timeout:g} s")
+    """Return the number of documents written."""
+    backend = collection._backend
+    count = call.attempt(backend.find(collection, call.filter, limit=call.limit), backend.apply)
+    return _LockedWrite(collection, call).run() if count is None else count
+
+
+class _LockedWrite:
+    """The attempts after a conflict. The last starts within the timeout of the first."""
+
+    def __init__(self, collection: QueryingCollection, call: FilteredWrite) -> None:
+        self._collection, self._backend, self._call = collection, collection._backend, call
+        self._deadline, self._count = 0.0, 0
+
+    def run(self) -> int:
+        backend, call, connection = self._backend, self._call, self._backend.connection
+        # A search can be slow, so it runs without locks.
+        while found := backend.find(self._collection, call.filter, limit=call.limit):
+            definition = backend.definitions.current(self._collection._number)
+            work = partial(self._work, Source(connection, backend.definitions, definition), found)
+            now = time.monotonic()
+            self._deadline = self._deadline or now + connection.timeout
+            seconds = max(self._deadline - now, 0) + transactions.time_limit(connection, len(found))
+            try:
+                if transactions.run(connection, work, seconds):
+                    return self._count
+            finally:
+                backend.invalidate_scans()
+        return 0
+
+    def _work(self, source: Source, found: Sequence[Document], session: ClientSession) -> bool:
+        if time.monotonic() > self._deadline:
+            timeout = source.connection.timeout
+            raise self._call.given_up(f"all attempts within the timeout of {timeout:g} s")
+        source, ids = source._replace(session=session), [each.id for each in found]
+        if not commit.lock_documents(source, ids):
+            return False
+        stored = {record.id: record for record in source.read(ids)}
+        apply = partial(self._apply, source, session, stored)
+        count = self._call.attempt(self._refreshed(found, stored), apply)
+        self._count = count or 0
+        return count is not None
+
+    def _refreshed(self, found: Sequence[Document], stored: dict[str, Record]) -> list[Document]:
+        """Return the present state of the documents that still match.
+
+        If the limit has excluded other matches, the rest keep their old state, which conflicts.
+        """
+        filter, documents = self._call.filter, {each.id: each for each in found}
+        matches, with_id = Filter(filter).matches, names_id(filter)
+        changed = live(each for each in stored.values() if each.stamp != documents[each.id]._stamp)
+        for record, document in zip(changed, make_documents(changed)):
+            if matches({**record.fields, ID: record.id} if with_id else record.fields):
+                documents[record.id] = document
+            elif len(found) != self._call.limit:
+                del documents[record.id]
+        return list(documents.values())
+
+    def _apply(
+        self, source: Source, session: ClientSession, stored: dict[str, Record], ops: Iterable[Op]
+    ) -> list[int]:
+        """Like `Backend.apply`, within the transaction."""
+        stages, batch = self._backend._stages, list(ops)
+        stored = stored | holders.outside(stages, source, stored, batch)
+        evaluated = writes.evaluate_on(self._backend, source.definition.entry, stored, batch)
+        if evaluated is None or not commit.write_in(stages, source, evaluated[1][0], session):
+            raise ConflictError("a document or the definition was changed by a concurrent write")
+        return evaluated[0]

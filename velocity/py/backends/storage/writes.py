@@ -60,6 +60,16 @@ def apply(
     )
 
 
+def evaluate_on(
+    backend: StorageBackend, entry: CatalogEntry, stored: dict[str, Record], ops: Iterable[Op]
+) -> tuple[list[int], list[Change]] | None:
+    """Like one attempt of `apply` without its commit, on given records of one collection."""
+    with backend._stages.stage() as stage:
+        batch = _checked(backend, stage, ops)
+        ids = list(dict.fromkeys(id for _, _, id, *_ in batch if id is not None))
+        return _apply_in(stage, batch, {entry.number: _Part(entry, ids, stored)})
+
+
 def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[Op]:
     """Check each operation before the next is produced, and copy its fields."""
     batch: list[Op] = []
@@ -80,10 +90,7 @@ def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[O
 def _evaluate(
     backend: StorageBackend, stage: Stage, batch: list[Op]
 ) -> tuple[list[int], list[Change]] | None:
-    """Apply a batch in the stage. Raises what the embedded engine would.
-
-    Return None if a unique value has moved between two records while they were read.
-    """
+    """Read the records that a batch touches, and apply it to them."""
     touched: dict[int, tuple[Collection, dict[str, None]]] = {}
     for kind, collection, id, *_ in batch:
         _, ids = touched.setdefault(collection._number, (collection, {}))
@@ -94,6 +101,16 @@ def _evaluate(
         entry = backend.entry_of(collection)
         stored = records_by_id(backend, number, list(ids))
         parts[number] = _Part(entry, list(ids), stored | backend._holders(number, stored, batch))
+    return _apply_in(stage, batch, parts)
+
+
+def _apply_in(
+    stage: Stage, batch: list[Op], parts: dict[int, _Part]
+) -> tuple[list[int], list[Change]] | None:
+    """Apply a batch in the stage. Raises what the embedded engine would.
+
+    Return None if a unique value has moved between two records while they were read.
+    """
     now = time.time_ns()
     try:
         with fixed_time(now - 1):
