@@ -22,6 +22,7 @@ from velocity.py.simulation.ledger import Ledger  # noqa: E402
 from velocity.py.simulation.workload import Workload, create_collections  # noqa: E402
 
 CALLERS = 2  # per node
+LOCAL_HOUR = [{"$set": {"h": {"$hour": {"date": "$$NOW", "timezone": "Europe/Oslo"}}}}]
 
 
 def run_calls(nodes, ledger, seed, calls, without=(), meanwhile=int):
@@ -58,13 +59,19 @@ def run_calls(nodes, ledger, seed, calls, without=(), meanwhile=int):
 def begin(nodes):
     nodes.start(*NAMES)
     with nodes.connect("n1") as db:
-        eventually(lambda: statuses(db) == dict.fromkeys(NAMES, "ok"))
+        wait_for_statuses(db, dict.fromkeys(NAMES, "ok"))
         create_collections(db)
         return Ledger(db)
 
 
 def statuses(db):
     return {each.node_id: each.status for each in db.cluster.check()}
+
+
+def wait_for_statuses(db, expected):
+    for _ in attempts(lambda: f"the statuses must be {expected}, got {db.cluster.check()}"):
+        if statuses(db) == expected:
+            return
 
 
 def assert_equal_replicas(nodes, ledger):
@@ -106,10 +113,9 @@ def test_replicas_stay_equal(tmp_path):
         with nodes.connect("n2") as small, nodes.connect("n3") as zoneless:
             with pytest.raises(velocity.MemoryLimitError):
                 small[JOBS].put("d0", {"data": bytes(LARGE)})
-            local_hour = [{"$set": {"h": {"$hour": {"date": "$$NOW", "timezone": "Europe/Oslo"}}}}]
             small[JOBS].put("d0", {})
             with pytest.raises(velocity.QueryError, match="timezone"):
-                zoneless[JOBS].update("d0", local_hour)
+                zoneless[JOBS].update("d0", LOCAL_HOUR)
         run_round(nodes, ledger, 1, 100)
 
 
@@ -128,25 +134,30 @@ def test_replicas_stay_equal_in_a_long_run(tmp_path, seed):
 def test_a_node_with_a_non_deterministic_operation_is_stopped(tmp_path, odd):
     with UnequalNodes(tmp_path, odd) as nodes:
         begin(nodes)
-        healthy = next(name for name in NAMES if name != odd)
-        with nodes.connect(healthy) as db, nodes.connect(odd) as stopped:
+        healthy = [name for name in NAMES if name != odd]
+        with nodes.connect(healthy[0]) as db, nodes.connect(odd) as stopped:
             jobs, workload = stopped[JOBS], Workload(5, without=["compact"])
 
             def differs():
+                contents = eventually(nodes.contents)
+                compare({name: contents[name] for name in healthy})
                 try:
-                    compare(eventually(nodes.contents))
-                except InvariantViolation as violation:
-                    return f"on {odd}" in str(violation)
+                    compare(contents)
+                except InvariantViolation:
+                    return True
 
+            # The injected bug must not affect n3 just because it has no time zone database.
+            kept = db.create_collection("kept", consistency="strong")
+            kept.put("a", {})
+            kept.update("a", LOCAL_HOUR)
+            assert not differs()
             for _ in repeat_until(differs):
                 for _ in range(40):
                     workload.call(db)
             # The workload may have overwritten the difference already. This one remains.
-            kept = db.create_collection("kept", consistency="strong")
-            kept.put("a", {})
             kept.update("a", [{"$set": {"luck": {"$rand": {}}}}])
             eventually(lambda: not stopped.health().ok)
-            eventually(lambda: statuses(db) == dict.fromkeys(NAMES, "ok") | {odd: "diverged"})
+            wait_for_statuses(db, dict.fromkeys(NAMES, "ok") | {odd: "diverged"})
             with pytest.raises(velocity.UnavailableError, match="diverged"):
                 jobs.get("d0")
             assert kept.put("b", {}) == 1

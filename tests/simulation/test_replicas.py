@@ -13,7 +13,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 from support.cluster.unequal_nodes import (  # noqa: E402
-    apply_pipelines_everywhere,
+    apply_random_pipelines_everywhere,
     use_own_random_numbers,
 )
 from support.waiting import DEADLINE  # noqa: E402
@@ -85,7 +85,7 @@ def ties_follow_the_local_order(monkeypatch):
 
 
 def random_numbers_are_drawn_on_each_node(monkeypatch):
-    apply_pipelines_everywhere(monkeypatch.setattr)
+    apply_random_pipelines_everywhere(monkeypatch.setattr)
     use_own_random_numbers(monkeypatch.setattr)
 
 

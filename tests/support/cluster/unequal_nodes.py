@@ -27,13 +27,16 @@ ENVIRONMENTS = (
 )
 
 
-def apply_pipelines_everywhere(set_attribute):
-    """Inject a bug: update pipelines are on the closed list."""
+def apply_random_pipelines_everywhere(set_attribute):
+    """Inject a bug: update pipelines with `$rand` are on the closed list.
+
+    Other pipelines are not: one that names a time zone would make n3 differ, too.
+    """
     original = closed.is_closed_update
     set_attribute(
         closed,
         "is_closed_update",
-        lambda update, *rest: isinstance(update, list) or original(update, *rest),
+        lambda update, *rest: "$rand" in repr(update) or original(update, *rest),
     )
 
 
@@ -92,7 +95,7 @@ def main(name, directory, addresses, odd):
     if os.environ.get("PYTHONTZPATH") == "":
         sys.modules["tzdata"] = None
     if odd:
-        apply_pipelines_everywhere(setattr)
+        apply_random_pipelines_everywhere(setattr)
     if odd == name:
         use_own_random_numbers(setattr)
     cluster = velocity.ClusterConfig(name, addresses.pop(name), addresses)
