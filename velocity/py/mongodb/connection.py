@@ -115,10 +115,10 @@ class Connection:
         return self.database.client
 
     def collection(self, name: str, read_concern: str = "majority") -> StoredCollection:
-        database = self.database
+        detect_fork()
         found = self._collections.get((name, read_concern))
         if found is None:
-            found = database.get_collection(name, read_concern=ReadConcern(read_concern))
+            found = self.database.get_collection(name, read_concern=ReadConcern(read_concern))
             self._collections[name, read_concern] = found
         return found
 

@@ -64,7 +64,7 @@ class Definition:
     def entry(self) -> CatalogEntry:
         return CatalogEntry(self.name, self.number, self.level, self.metadata, 0)
 
-    @property
+    @cached_property
     def is_strong(self) -> bool:
         """Whether reads must observe every acknowledged write."""
         return self.level >= Consistency.QUORUM.level

@@ -19,13 +19,14 @@ from velocity.py.language.operators import has_operators
 from velocity.py.mongodb.layout import Stored, encode_expiry, encode_fields, encode_name
 from velocity.py.mongodb.rules import Rules, top_level
 from velocity.py.records.index_info import IndexDefinition
+from velocity.py.runtime.forks import reset_on_fork
 
 TTL_MAX = 1e9  # seconds; the engine decides on longer ones
 EXACT_MAX = 2**52  # sums of numbers below it are equal in MongoDB, as integers and as floats
 KEY_FIELDS_MAX = 500  # bytes of BSON that certainly make an index key within the engine's limit
 
 _EMPTY = Document("-", {})
-_random = random.SystemRandom()
+_random = reset_on_fork(random.Random(), random.Random.seed)  # no system call for each token
 
 
 class Unsuitable(Exception):
@@ -50,7 +51,8 @@ class Edit(NamedTuple):
     now: int
 
     def guarded(self, guards: Sequence[Any]) -> Edit:
-        return self._replace(guards=[*self.guards, *guards])
+        parts, metadata, keeps_metadata, own, now = self
+        return Edit(parts, metadata, keeps_metadata, [*own, *guards], now)
 
     def pipeline(self) -> tuple[list[Stored], int | None]:
         """Return the update. If it has guards, also return the `_v.t` that it leaves if applied."""
@@ -93,8 +95,8 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
     now = time.time_ns()
     changes = rules.part(id, fields)
     indexes = rules.indexes_on(changes)
-    if any(index.unique for index in indexes) or (
-        ttl is not None and rules.definition.unique_indexes
+    if rules.definition.unique_indexes and (
+        ttl is not None or any(index.unique for index in indexes)
     ):
         raise Unsuitable
     stored, zones = encode_fields(changes)
@@ -138,12 +140,12 @@ def has_type(expression: Any, types: list[str]) -> Stored:
 
 
 def _next_metadata(rules: Rules, now: int, ttl: Any) -> Stored:
-    return {
+    metadata = {
         "v": {"$add": ["$_v.v", 1]},
         "m": {"$max": [now, {"$add": ["$_v.m", 1]}]},
         "g": rules.definition.generation,
-        **encode_expiry(expiry(ttl, now)),
     }
+    return metadata if ttl is None else metadata | encode_expiry(expiry(ttl, now))
 
 
 def _indexable(index: IndexDefinition, changes: Mapping[str, Any]) -> list[Any]:

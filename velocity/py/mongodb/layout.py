@@ -31,6 +31,7 @@ _MICROSECOND = timedelta(microseconds=1)
 _YEAR_ONE = datetime(1, 1, 1, tzinfo=timezone.utc)
 _BIAS = timedelta(days=2) // _MICROSECOND  # an offset can put an instant before year 1
 _UNCHANGED = frozenset({str, int, float, bool, bytes, type(None)})
+_CACHED_NAMES_MAX = 64  # of one document
 _CODE_POINTS = range(0x110000)
 _SURROGATES = range(0xD800, 0xE000)
 
@@ -94,8 +95,24 @@ def decode_value(value: Any, offsets: Iterator[int] = iter(())) -> Any:  # noqa:
     return local.replace(tzinfo=timezone(offset * _MICROSECOND)) if offset else local
 
 
+def _are_unchanged(fields: Mapping[str, Any]) -> bool:
+    """Whether fields are their own encoding. Most are, and this test runs without a Python loop."""
+    return (
+        len(fields) <= _CACHED_NAMES_MAX
+        and _UNCHANGED.issuperset(map(type, fields.values()))
+        and _are_plain_names(*fields)
+    )
+
+
+@lru_cache(maxsize=256)
+def _are_plain_names(*names: str) -> bool:
+    return all(encode_name(name) == name for name in names)
+
+
 def encode_fields(fields: Mapping[str, Any]) -> tuple[Stored, Zones]:
     """Return the stored fields, and the offsets of each that has times, or None for UTC."""
+    if _are_unchanged(fields):
+        return dict(fields), {}
     stored: Stored = {}
     zones: Zones = {}
     for name, value in fields.items():
@@ -128,19 +145,20 @@ def encode_record(record: Record, generation: int) -> Stored:
 def decode_record(stored: Mapping[str, Any]) -> Record:
     """Decode a stored document. Raises CorruptionError if another program has written it."""
     try:
-        metadata = stored["_v"]
-        if type(stored["_id"]) is not str:
+        fields = dict(stored)
+        id, metadata = fields.pop("_id"), fields.pop("_v")
+        if type(id) is not str:
             raise TypeError("the id is not a string")
-        zones = metadata.get("z") or {}
-        fields = {
-            decode_name(name): value
-            if type(value) in _UNCHANGED
-            else decode_value(value, iter(zones.get(name) or ()))
-            for name, value in stored.items()
-            if name != "_id" and name != "_v"
-        }
+        if not _are_unchanged(fields):
+            zones = metadata.get("z") or {}
+            fields = {
+                decode_name(name): value
+                if type(value) in _UNCHANGED
+                else decode_value(value, iter(zones.get(name) or ()))
+                for name, value in fields.items()
+            }
         times = int(metadata["c"]), int(metadata["m"]), int(metadata.get("e", 0))
-        return Record(stored["_id"], fields, int(metadata["v"]), *times)
+        return Record(id, fields, int(metadata["v"]), *times)
     except (AttributeError, LookupError, OverflowError, TypeError, ValueError) as error:
         raise CorruptionError(
             f"cannot read document {stored.get('_id')!r:.80}: it was not written by VelocityDB "

@@ -52,6 +52,8 @@ class Rules:
 
     def indexes_on(self, names: Iterable[str]) -> list[IndexDefinition]:
         """Return the indexes whose entries may change with these top-level fields."""
+        if not self._indexes:
+            return []
         changed = set(names)
         return [index for index, its in self._indexes if its is None or its & changed]
 

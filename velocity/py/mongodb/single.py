@@ -29,7 +29,7 @@ from velocity.py.mongodb.rules import Rules
 from velocity.py.mongodb.source import Source
 from velocity.py.values.equality import values_equal
 
-_ONLY_METADATA = {"_v": 1}
+_ONLY_OUTCOME = {"_id": 0, "_v.v": 1, "_v.t": 1}
 _MISSING = object()
 
 
@@ -132,7 +132,7 @@ class SingleWrites:
         return Modified(stored, token is None or stored["_v"].get("t") == token)
 
     def _edit(self, id: str, edit: Edit, upsert: bool = False) -> int:
-        modified = self.modify({"_id": id}, edit, projection=_ONLY_METADATA, upsert=upsert)
+        modified = self.modify({"_id": id}, edit, projection=_ONLY_OUTCOME, upsert=upsert)
         if modified is None or not modified.applied:
             raise Unsuitable
         return int(modified.stored["_v"]["v"])
