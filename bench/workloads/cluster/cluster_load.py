@@ -85,7 +85,7 @@ def load(call: Callable[[int], object], concurrency: int, seconds: float) -> tup
     def loop(at: int) -> None:
         ends.append(clock() + int(seconds * 1e9))
         mine, end = [], ends[0]
-        while (now := clock()) < end:
+        while (now := clock()) < end or at == 0:  # even a stalled block needs one sample
             mine.append(now)
             call(at)
             at += concurrency
@@ -124,7 +124,7 @@ async def load_of_tasks(
 
     async def loop(at: int) -> list[int]:
         mine = []
-        while (now := clock()) < end:
+        while (now := clock()) < end or at == 0:  # even a stalled block needs one sample
             mine.append(now)
             if verb == "put":
                 await collection.put(IDS[at % COUNT], DOCUMENTS[at % COUNT])
