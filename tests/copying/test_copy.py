@@ -17,19 +17,6 @@ from velocity._core.engine import make_documents
 from velocity.py.copying import mirror, pages, writer
 
 
-@pytest.fixture
-def source():
-    with velocity.open() as db:
-        fill(db)
-        yield db
-
-
-@pytest.fixture
-def target():
-    with velocity.open() as db:
-        yield db
-
-
 def test_between_directories_and_servers(source, target, tmp_path):
     with velocity.serve(target, "127.0.0.1:0") as server:
         [address] = server.addresses

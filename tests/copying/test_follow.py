@@ -22,19 +22,6 @@ def short_waits(monkeypatch):
         monkeypatch.setattr(follower, name, 0.001)
 
 
-@pytest.fixture
-def source():
-    with velocity.open() as db:
-        fill(db)
-        yield db
-
-
-@pytest.fixture
-def target():
-    with velocity.open() as db:
-        yield db
-
-
 def test_a_live_move_between_servers(target):
     with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as one:
         with velocity.serve(target, "127.0.0.1:0") as other:

@@ -61,21 +61,21 @@ class Definition(NamedTuple):
         return self.schema == other.schema and self.indexes.keys() == other.indexes.keys()
 
 
-def redefine(target: Collection, wanted: Definition) -> None:
+def redefine(target: Collection, desired: Definition) -> None:
     """Change a collection's schema and indexes.
 
     Raises SchemaError or UniqueError if its documents violate them. In that case it is left
     without the obsolete ones, so that it accepts all documents of the source.
     """
     current = Definition.of(target)
-    for index in current.indexes.keys() - wanted.indexes.keys():
+    for index in current.indexes.keys() - desired.indexes.keys():
         target.drop_index(index.name)
-    if current.schema != wanted.schema:
+    if current.schema != desired.schema:
         try:
-            target.evolve(wanted.schema)
+            target.evolve(desired.schema)
         except (SchemaError, UniqueError):
             target.evolve(None)
             raise
-    for index, info in wanted.indexes.items():
+    for index, info in desired.indexes.items():
         if index not in current.indexes:
             target.create_index(list(info.fields), info.unique, info.where, info.name)

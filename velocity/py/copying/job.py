@@ -89,13 +89,13 @@ class Job:
         """Follow collections that were created, dropped or redefined. Return whether any were."""
         self.marker.check()
         handles = self._selected()
-        wanted = {name: Definition.for_copy(each, self.options) for name, each in handles.items()}
-        changed = [name for name in handles if not self._is_current(handles[name], wanted[name])]
+        desired = {name: Definition.for_copy(each, self.options) for name, each in handles.items()}
+        changed = [name for name in handles if not self._is_current(handles[name], desired[name])]
         dropped = sorted(self._owned - handles.keys())
         for name in changed:
-            checks.check_definition(self.target, name, wanted[name])
+            checks.check_definition(self.target, name, desired[name])
         if new := [name for name in changed if name not in self.mirrors]:
-            self._claim({name: handles[name] for name in new}, wanted)
+            self._claim({name: handles[name] for name in new}, desired)
         for name in dropped:
             self.discard(name)
             with suppress(NotFoundError):
@@ -103,7 +103,7 @@ class Job:
             self.marker.release(name)
             self._owned.remove(name)
         for name in changed:
-            self._mirror(handles[name], wanted[name])
+            self._mirror(handles[name], desired[name])
         return bool(changed or dropped)
 
     def discard(self, name: str) -> None:
@@ -117,21 +117,21 @@ class Job:
         names = (name for name in self.source if name != MARKER and self.options.selects(name))
         return {name: self.source._handle(name) for name in names}
 
-    def _is_current(self, source: Collection, wanted: Definition) -> bool:
+    def _is_current(self, source: Collection, desired: Definition) -> bool:
         mirror = self.mirrors.get(source.name)
         if mirror is None or mirror.source._number != source._number:
             return False
-        return mirror.definition.has_rules_of(wanted)
+        return mirror.definition.has_rules_of(desired)
 
-    def _claim(self, sources: dict[str, Collection], wanted: dict[str, Definition]) -> None:
+    def _claim(self, sources: dict[str, Collection], desired: dict[str, Definition]) -> None:
         """Check that the collections can be copied, and only then record them in the target."""
         unfinished, existing = self.marker.sources(), self.target.list_collections()
         for name, source in sources.items():
             if name in existing and name not in self._owned and not self.options.overwrite:
-                checks.check_vacant(source, self.target, wanted[name], unfinished)
+                checks.check_vacant(source, self.target, desired[name], unfinished)
         for name, source in sources.items():
             checks.check_documents(source, self.target)
-            checks.warn_of_level(self.target, name, wanted[name])
+            checks.warn_of_level(self.target, name, desired[name])
         self.marker.claim(list(sources))
         self.refresh_source()
         if self.marker.is_in(self.source):  # two addresses of one server
@@ -139,28 +139,28 @@ class Job:
             raise same_database()
         self._owned.update(sources)
 
-    def _mirror(self, source: Collection, wanted: Definition) -> None:
+    def _mirror(self, source: Collection, desired: Definition) -> None:
         name = source.name
         mirror = self.mirrors.get(name)
         if mirror is None or mirror.source._number != source._number:
             self.discard(name)
-            comparison = Comparison(checks.keeps_modified(self.target, wanted))
-            target = self._created(name, wanted)
-            mirror = Mirror(source, target, wanted, comparison, self.marker, self.options.follow)
+            comparison = Comparison(checks.keeps_modified(self.target, desired))
+            target = self._created(name, desired)
+            mirror = Mirror(source, target, desired, comparison, self.marker, self.options.follow)
             self.mirrors[name] = mirror
-        mirror.definition, mirror.is_defined = wanted, False
+        mirror.definition, mirror.is_defined = desired, False
         mirror.define()
 
-    def _created(self, name: str, wanted: Definition) -> Collection:
+    def _created(self, name: str, desired: Definition) -> Collection:
         """Return the target's collection. Its level and sharding change only by replacing it."""
         if name in self.target:
             existing = self.target._handle(name)
             is_spread = existing._sharded and self.marker.can_shard
-            if existing.consistency is wanted.level and (wanted.sharded or not is_spread):
+            if existing.consistency is desired.level and (desired.sharded or not is_spread):
                 return existing
             self.target.drop_collection(name)
         self.target.create_collection(
-            name, wanted.schema, consistency=wanted.level, shard=wanted.sharded
+            name, desired.schema, consistency=desired.level, shard=desired.sharded
         )
         return self.target._handle(name)
 
@@ -231,7 +231,7 @@ class Job:
         for name in sorted(sources.keys() ^ self.mirrors.keys()):
             raise not_verified(name, "it was created or dropped during the copy", follow)
         for name, mirror in self.mirrors.items():
-            wanted = Definition.for_copy(sources[name], self.options)
-            is_same = self._is_current(sources[name], wanted)
-            if not is_same or not Definition.of(mirror.target).has_rules_of(wanted):
+            desired = Definition.for_copy(sources[name], self.options)
+            is_same = self._is_current(sources[name], desired)
+            if not is_same or not Definition.of(mirror.target).has_rules_of(desired):
                 raise not_verified(name, "its schema or indexes differ", follow)
