@@ -55,7 +55,7 @@ remove_functions_by_executor_name(colony_name, executor_name)
 remove_functions_by_colony_name(colony_name); remove_functions()
 """,
     "attributes": """
-add_attribute(attribute); add_attributes(attributes)
+add_attribute(attribute, *, executor_id=None); add_attributes(attributes)
 get_attribute_by_id(attribute_id) -> Attribute
 get_attributes_by_colony_name(colony_name) -> list[Attribute]
 get_attribute(target_id, key, attribute_type) -> Attribute
@@ -90,7 +90,8 @@ select_and_assign(colony_name, executor_id, executor_name, executor_type, execut
     processes_per_node=127, count=1) -> Process | None
 assign(executor_id, process); unassign(process); reset_process(process)
 mark_successful(process_id) -> tuple[float, float]; mark_failed(process_id, errs)
-mark_cancelled(process_id); set_input(process_id, input); set_output(process_id, output)
+mark_cancelled(process_id); set_input(process_id, input)
+set_output(process_id, output, *, executor_id=None)
 set_errors(process_id, errs); set_process_state(process_id, state)
 set_parents(process_id, parents); set_children(process_id, children)
 set_wait_for_parents(process_id, waiting_for_parent); set_exec_deadline(process, exec_deadline)
@@ -151,7 +152,7 @@ update_cron(cron_id, next_run, last_run, last_process_graph_id)
 get_cron_by_id(cron_id) -> Cron | None; get_cron_by_name(colony_name, cron_name) -> Cron | None
 find_crons_by_colony_name(colony_name, count) -> list[Cron]; find_all_crons() -> list[Cron]
 remove_cron_by_id(cron_id); remove_all_crons_by_colony_name(colony_name)
-add_log(process_id, colony_name, executor_name, timestamp, msg, *, added=None)
+add_log(process_id, colony_name, executor_name, timestamp, msg, *, added=None, executor_id=None)
 get_logs_by_process_id(process_id, limit) -> list[Log]
 get_logs_by_executor(executor_name, limit, *, colony_name=None) -> list[Log]
 get_logs_by_process_id_since(process_id, limit, since) -> list[Log]
@@ -201,8 +202,8 @@ get_blueprint_history_by_generation(blueprint_id, generation) -> BlueprintHistor
 remove_blueprint_history(blueprint_id)
 """,
     "additional methods of the Go adapter": """
-assign_process(colony_name, executor_id, cpu=2**63-1, memory=2**63-1, storage=2**63-1) -> Process
-    | None
+assign_process(colony_name, executor_id, cpu=2**63-1, memory=2**63-1, storage=2**63-1, *,
+    approved=False) -> Process | None
 is_enabled() -> bool; lock(timeout); unlock(); get_users() -> list[User]; count_users() -> int
 get_functions(colony_name) -> list[Function]
 get_functions_by_executor_names(colony_name, executor_names) -> list[Function]
@@ -229,8 +230,9 @@ count_snapshots_by_colony_name(colony_name) -> int
 SERVER_STEPS = """
 add_workflow(colony_name, workflowspec, initiatorid="", initiatorname="", *, input=None) ->
     ProcessGraph
-close_successful(process_id, output=None, *, statistics=False) -> tuple[float, float]
-close_failed(process_id, errs)
+close_successful(process_id, output=None, *, statistics=False, executor_id=None)
+    -> tuple[float, float]
+close_failed(process_id, errs, *, executor_id=None)
 add_child(process_graph_id, parent_process_id, child_process_id, process, executor_id, insert=False)
     -> Process
 draw_process_graph(process_graph_id) -> ProcessGraph | None

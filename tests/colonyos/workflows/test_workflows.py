@@ -234,8 +234,8 @@ def test_close_process_outside_a_graph(adapter):
             adapter.close_successful(process.processid, [1])
         assert stored(adapter, process).output == []
         adapter.assign("e", process)
-        adapter.close_successful(process.processid)
         adapter.close_successful(process.processid, [2])
+        adapter.close_successful(process.processid, [3])
         assert (stored(adapter, process).state, stored(adapter, process).output) == (SUCCESS, [2])
         with pytest.raises(ProcessStateError):
             adapter.close_failed(process.processid, [])

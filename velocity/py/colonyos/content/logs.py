@@ -7,13 +7,17 @@ The writer supplies `timestamp`, an integer that is nanoseconds by convention. T
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity.py.colonyos.storage.documents import count_where, remove_where
+from velocity._core.errors import ConsistencyError
+from velocity.py.colonyos.processes.holders import held
+from velocity.py.colonyos.storage.documents import by_id, count_where, remove_where
 from velocity.py.colonyos.storage.store import (
     Data,
+    Step,
     Store,
     ago,
     check_texts,
@@ -39,6 +43,7 @@ class Logs(Store):
         msg: str,
         *,
         added: datetime | None = None,
+        executor_id: str | None = None,
     ) -> None:
         """Add a log line.
 
@@ -49,18 +54,40 @@ class Logs(Store):
             timestamp: The writer's time, by convention Unix time in nanoseconds.
             msg: The text.
             added: The timezone-aware datetime that searches and retention use. Defaults to now.
+            executor_id: If given, the executor that must be running the process. In a cluster,
+                where logs are `eventual`, the line is written directly after the check instead of
+                atomically with it.
+
+        Raises:
+            NotFoundError: If `executor_id` is given and the process does not exist.
+            PermissionDeniedError: If it is assigned to an executor other than `executor_id`.
+            ProcessStateError: If `executor_id` is given and the process is not `RUNNING`.
         """
-        self._data.logs.add(
-            {
-                "processid": process_id,
-                "colonyname": colony_name,
-                "executorname": executor_name,
-                "message": msg,
-                "timestamp": checked_int(timestamp, "timestamp"),
-                "added": now() if added is None else checked(added, datetime, "added"),
-                "sequence": self._data.sequence.next(),
-            }
-        )
+        data = self._data
+        line = {
+            "processid": process_id,
+            "colonyname": colony_name,
+            "executorname": executor_name,
+            "message": msg,
+            "timestamp": checked_int(timestamp, "timestamp"),
+            "added": now() if added is None else checked(added, datetime, "added"),
+            "sequence": data.sequence.next(),
+        }
+        if executor_id is None:
+            data.logs.add(line)
+            return
+        check_texts(process_id=process_id)
+
+        def step(run: Step) -> None:
+            held(run.get("processes", process_id), process_id, executor_id)
+            run.add("logs", line)
+
+        if not self._on_node:
+            with suppress(ConsistencyError):  # the database is a client of a cluster node
+                self._atomically(step)
+                return
+        held(by_id(data.processes, process_id), process_id, executor_id)
+        data.logs.add(line)
 
     def get_logs_by_process_id(self, process_id: str, limit: int) -> list[Log]:
         """Return a process's first `limit` log lines, ordered by timestamp.

@@ -12,11 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identifiers import attribute_id
+from velocity.py.colonyos.processes.holders import held
 from velocity.py.colonyos.storage.store import (
     Data,
     Step,
@@ -42,21 +44,35 @@ _IN_GRAPHS = {"targetprocessgraphid": {"$gt": ""}}
 class Attributes(Store):
     """Attributes of processes, which need not exist."""
 
-    def add_attribute(self, attribute: Attribute) -> None:
-        """Add an attribute with its own state. Its process need not exist.
+    def add_attribute(self, attribute: Attribute, *, executor_id: str | None = None) -> None:
+        """Add an attribute with its own state.
 
         Args:
             attribute: The attribute. An empty `attributeid` is derived from its target, key and
                 type.
+            executor_id: If given, the executor that must be running the target process. Otherwise
+                the process need not exist.
 
         Raises:
             DuplicateKeyError: If the id already exists, that is, the target has an attribute with
                 this key and type.
+            NotFoundError: If `executor_id` is given and the process does not exist.
+            PermissionDeniedError: If it is assigned to an executor other than `executor_id`.
+            ProcessStateError: If `executor_id` is given and the process is not `RUNNING`.
         """
         data = self._data
         id, fields = attribute_document(data, attribute, now())
-        fields["statesequence"] = _state_mark(data, attribute.targetid)
-        insert_once(data.attributes, id, fields, _what(attribute))
+        target = attribute.targetid
+
+        def step(holder: str, run: Step) -> None:
+            process = held(run.get("processes", target), target, holder)
+            _insert(run, attribute, id, {**fields, "statesequence": ~process["statesequence"]})
+
+        if executor_id is None:
+            fields["statesequence"] = _state_mark(data, target)
+            insert_once(data.attributes, id, fields, _what(attribute))
+        else:
+            self._atomically(partial(step, executor_id))
         attribute.attributeid = id
 
     def add_attributes(self, attributes: list[Attribute]) -> None:
@@ -75,9 +91,7 @@ class Attributes(Store):
 
         def step(run: Step) -> None:
             for attribute, (id, fields) in zip(given, made):
-                if run.contains("attributes", id):
-                    raise DuplicateKeyError(f"{_what(attribute)} already exists")
-                run.insert("attributes", id, fields)
+                _insert(run, attribute, id, fields)
 
         self._atomically(step)
         for attribute, (id, _) in zip(given, made):
@@ -303,6 +317,12 @@ def attribute_document(
         attribute.targetid, attribute.key, attribute.attributetype
     )
     return id, fields
+
+
+def _insert(step: Step, attribute: Attribute, id: str, fields: dict[str, Any]) -> None:
+    if step.contains("attributes", id):
+        raise DuplicateKeyError(f"{_what(attribute)} already exists")
+    step.insert("attributes", id, fields)
 
 
 def _state_mark(data: Data, target_id: str) -> int:

@@ -14,6 +14,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
+from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Store, check_text, checked, document_by_id, now
 from velocity.py.colonyos.types.process import Process
@@ -170,14 +171,33 @@ class ProcessLifecycle(Store):
         """
         _set_list(self._data, process_id, "in", input)
 
-    def set_output(self, process_id: str, output: list[Any]) -> None:
+    def set_output(
+        self, process_id: str, output: list[Any], *, executor_id: str | None = None
+    ) -> None:
         """Set a process's output to a list of JSON values.
 
         Args:
             process_id: The process's id.
             output: A list of JSON values.
+            executor_id: If given, the executor that must be running the process.
+
+        Raises:
+            NotFoundError: If `executor_id` is given and the process does not exist.
+            PermissionDeniedError: If it is assigned to an executor other than `executor_id`.
+            ProcessStateError: If `executor_id` is given and the process is not `RUNNING`.
         """
-        _set_list(self._data, process_id, "out", output)
+        data = self._data
+        if executor_id is None:
+            _set_list(data, process_id, "out", output)
+            return
+        check_text(process_id, "process_id")
+        fields = {"out": list_text(checked(output, list, "out"), "out")}
+
+        def changes(stored: Document) -> dict[str, Any]:
+            check_holder(stored, executor_id)
+            return fields
+
+        require_found(apply_transition(data, process_id, changes), process_id)
 
     def set_errors(self, process_id: str, errs: list[str]) -> None:
         """Set a process's error messages without changing its state.

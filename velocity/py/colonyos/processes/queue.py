@@ -59,6 +59,11 @@ class ProcessQueue(Store):
         # By executor and request, because executors repeat their requests.
         self._claims: dict[tuple[Any, ...], Claim] = {}
 
+    def initialize(self) -> None:
+        """Create any missing collections and indexes. The constructor already does this."""
+        super().initialize()
+        self._claims.clear()  # they may belong to a collection that was dropped
+
     def add_process(self, process: Process) -> None:
         """Submit a process in its current state, usually `WAITING`.
 

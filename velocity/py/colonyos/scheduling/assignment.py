@@ -7,12 +7,13 @@ process in a graph requires a transaction, because the graph changes too.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.api.database import VelocityDB
-from velocity.py.colonyos.constants import UNREGISTERED
+from velocity.py.colonyos.constants import APPROVED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -25,7 +26,7 @@ from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of
-from velocity.py.colonyos.storage.store import Data, Step, check_text, now
+from velocity.py.colonyos.storage.store import Data, Step, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import parents_output, resolve_graph
 from velocity.py.config.settings import Config
@@ -55,6 +56,11 @@ class Assignment(ProcessQueue):
         super().__init__(config, consistency=consistency)
         self._executors: dict[tuple[Any, ...], CachedExecutor] = {}  # by request
 
+    def initialize(self) -> None:
+        """Create any missing collections and indexes. The constructor already does this."""
+        super().initialize()
+        self._executors.clear()
+
     def assign_process(
         self,
         colony_name: str,
@@ -62,6 +68,8 @@ class Assignment(ProcessQueue):
         cpu: int = RESOURCE_MAX,
         memory: int = RESOURCE_MAX,
         storage: int = RESOURCE_MAX,
+        *,
+        approved: bool = False,
     ) -> Process | None:
         """Atomically assign the first matching process to an executor, and record its heartbeat.
 
@@ -75,15 +83,18 @@ class Assignment(ProcessQueue):
             cpu: The executor's CPU in millicores.
             memory: The executor's memory in bytes.
             storage: The executor's storage in bytes.
+            approved: If True, the executor is looked up by id only and must be `APPROVED`.
 
         Returns:
             The assigned process, or None if there is no candidate or the colony is paused.
 
         Raises:
             NotFoundError: If the executor does not exist or is `UNREGISTERED`.
+            PermissionDeniedError: If it is `REJECTED`. With `approved`, this error is raised for
+                any id other than that of an `APPROVED` executor of the colony.
         """
         data = self._open or self._data  # _data raises if the adapter is closed
-        key: tuple[Any, ...] = (colony_name, executor_id)
+        key: tuple[Any, ...] = (colony_name, executor_id, approved)
         if not cpu is memory is storage is RESOURCE_MAX:
             key += (cpu, memory, storage, type(cpu), type(memory), type(storage))
         try:
@@ -101,9 +112,7 @@ class Assignment(ProcessQueue):
             return None
         document = cached.claim.take((data.sequence.next(),))
         if document is False:  # the first belongs to a graph
-            document = self._atomically(
-                lambda step: _assign(data, step, colony_name, executor_id, (cpu, memory, storage))
-            )
+            document = self._atomically(partial(_assign, data, key, (cpu, memory, storage)))
         else:
             cached.heartbeat.record(data, document)
         return None if document is None else process_of(data, document)
@@ -112,10 +121,10 @@ class Assignment(ProcessQueue):
         self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]
     ) -> CachedExecutor:
         """Look up an executor and cache its claim. Raises SchemaError, NotFoundError."""
-        colony_name, executor_id = key[:2]
+        colony_name, executor_id, approved = key[:3]
         check_text(colony_name, "colony_name")
         check_text(executor_id, "executor_id")
-        executor = _executor(data, colony_name, executor_id)
+        executor = _executor(data, colony_name, executor_id, checked(approved, bool, "approved"))
         claim = self._claim_for(
             executor["executorid"],
             colony_name,
@@ -133,10 +142,11 @@ class Assignment(ProcessQueue):
 
 
 def _assign(
-    data: Data, step: Step, colony_name: str, executor_id: str, sizes: tuple[int, int, int]
+    data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int], step: Step
 ) -> Document | None:
     """assign_process as a transaction."""
-    executor = _executor(data, colony_name, executor_id)
+    colony_name, executor_id, approved = key[:3]
+    executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
     moment = now()
     step.update("executors", executor.id, {"lastheardfromtime": moment})
@@ -161,7 +171,21 @@ def _assign(
     return assigned
 
 
-def _executor(data: Data, colony_name: str, executor_id: str) -> Document:
+def _executor(data: Data, colony_name: str, executor_id: str, approved: bool) -> Document:
+    """Return the executor if it may be assigned processes."""
+    if approved:
+        wanted = {"executorid": executor_id, "colonyname": colony_name, "state": APPROVED}
+        executor = data.executors.find_one(wanted, "sequence")
+    else:
+        executor = _registered(data, colony_name, executor_id)
+    if executor is None or executor["state"] == REJECTED:
+        raise PermissionDeniedError(
+            f"Access denied: {executor_id!r} is not an approved executor of colony {colony_name!r}"
+        )
+    return executor
+
+
+def _registered(data: Data, colony_name: str, executor_id: str) -> Document:
     """Return the colony's executor with this id or else this name, unless it is UNREGISTERED."""
     for name in ("executorid", "executorname"):
         wanted = {name: executor_id, "colonyname": colony_name}

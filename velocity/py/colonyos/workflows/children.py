@@ -6,15 +6,20 @@ from copy import copy
 from datetime import datetime
 
 from velocity._core.document import Document
-from velocity._core.errors import DuplicateKeyError, NotFoundError
-from velocity.py.colonyos.constants import RUNNING, WAITING
+from velocity._core.errors import DuplicateKeyError, NotFoundError, PermissionDeniedError
+from velocity.py.colonyos.constants import WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.documents import NewProcess, new_process
+from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.transitions import STATE_NAMES
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import spec_in_workflow
+
+
+class ParentNotHeldError(PermissionDeniedError, ProcessStateError):
+    """Another executor has the parent. Programs of earlier releases catch ProcessStateError."""
 
 
 class Children(Store):
@@ -48,8 +53,9 @@ class Children(Store):
 
         Raises:
             NotFoundError: If the graph does not exist or does not contain the parent or child.
-            ProcessStateError: If the executor is not running the parent, or the child is not
-                `WAITING`.
+            PermissionDeniedError: If the parent is assigned to another executor. This error is
+                also a `ProcessStateError`.
+            ProcessStateError: If the parent is not `RUNNING`, or the child is not `WAITING`.
             DuplicateKeyError: If the id of the process or of an attribute already exists.
         """
         data = self._data
@@ -68,10 +74,7 @@ class Children(Store):
             if graph is None:
                 raise NotFoundError(f"process graph {process_graph_id!r} does not exist")
             parent = _member(run, process_graph_id, parent_process_id)
-            if parent["state"] != RUNNING or parent["assignedexecutorid"] != executor_id:
-                raise ProcessStateError(
-                    f"executor {executor_id!r} is not running process {parent.id!r}"
-                )
+            check_holder(parent, executor_id, ParentNotHeldError)
             new = _new_child(data, graph, parent, process, moment)
             run.insert("processes", new.id, new.fields)
             for attribute, its in new.documents:

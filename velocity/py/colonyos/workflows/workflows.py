@@ -14,10 +14,11 @@ from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
-from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, WAITING
+from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, new_process, texts
+from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.processes.lifecycle import (
     Changed,
     Changes,
@@ -85,53 +86,71 @@ class Workflows(Store):
         )
 
     def close_successful(
-        self, process_id: str, output: list[Any] | None = None, *, statistics: bool = False
+        self,
+        process_id: str,
+        output: list[Any] | None = None,
+        *,
+        statistics: bool = False,
+        executor_id: str | None = None,
     ) -> tuple[float, float]:
         """Set a process to `SUCCESS` and resolve its graph, which releases its ready children.
+
+        Without `executor_id`, repeating the call updates `endtime` and keeps the first output.
 
         Args:
             process_id: The process's id.
             output: The output, as a list of JSON values. None keeps the stored output.
             statistics: Whether to add the call to the statistics of the executor's function.
+            executor_id: If given, the executor that must be running the process.
 
         Returns:
             The waiting time and the execution time, in seconds.
 
         Raises:
             NotFoundError: If the process does not exist.
-            ProcessStateError: If it is `WAITING`, `FAILED` or `CANCELLED`.
+            PermissionDeniedError: If it is assigned to an executor other than `executor_id`.
+            ProcessStateError: If it is `WAITING`, `FAILED` or `CANCELLED`, or if `executor_id` is
+                given and it is not `RUNNING`.
         """
         data = self._data
         check_text(process_id, "process_id")
         given = {} if output is None else {"out": list_text(checked(output, list, "out"), "out")}
         moment, number = now(), data.sequence.next()
-        found = self._close(
-            process_id,
-            lambda stored: {**transitions.succeeded(stored, moment, number), **given},
-            moment,
-            statistics,
-        )
+
+        def changes(stored: Document) -> dict[str, Any]:
+            check_holder(stored, executor_id)
+            fields = transitions.succeeded(stored, moment, number)
+            return fields if stored["state"] == SUCCESS else {**fields, **given}
+
+        found = self._close(process_id, changes, moment, statistics)
         return durations(require_found(found, process_id)[0], moment)
 
-    def close_failed(self, process_id: str, errs: list[str]) -> None:
+    def close_failed(
+        self, process_id: str, errs: list[str], *, executor_id: str | None = None
+    ) -> None:
         """Set a process to `FAILED` and resolve its graph, which fails too.
 
         Args:
             process_id: The process's id.
             errs: The error messages.
+            executor_id: If given, the executor that must be running the process.
 
         Raises:
             NotFoundError: If the process does not exist.
-            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`.
+            PermissionDeniedError: If it is assigned to an executor other than `executor_id`.
+            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`, or if `executor_id` is
+                given and it is not `RUNNING`.
         """
         data = self._data
         check_text(process_id, "process_id")
         reasons = texts(checked(errs, list, "errs"), "errs")
         moment, number = now(), data.sequence.next()
-        found = self._close(
-            process_id, lambda stored: transitions.failed(stored, reasons, moment, number), moment
-        )
-        require_found(found, process_id)
+
+        def changes(stored: Document) -> dict[str, Any]:
+            check_holder(stored, executor_id)
+            return transitions.failed(stored, reasons, moment, number)
+
+        require_found(self._close(process_id, changes, moment), process_id)
 
     def cancel_process_graph(self, process_graph_id: str) -> None:
         """Set a graph and its `WAITING` and `RUNNING` processes to `CANCELLED`.
