@@ -24,6 +24,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity.py.cli.admin import backup, cluster, maintenance, top
+from velocity.py.cli.colonyos import commands as colonyos
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import MANIFEST
@@ -74,7 +75,7 @@ def make_parser() -> Parser:
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
-        bench, demo, cluster, simulate, top, token,
+        bench, demo, cluster, simulate, top, token, colonyos,
     ):  # fmt: skip
         module.add_commands(commands)
     completion.add_commands(commands, parser)

@@ -13,7 +13,7 @@ GROUPS = {
     "Administration": (
         "status", "stats", "top", "compact", "verify", "backup", "restore", "repair",
     ),
-    "Server and cluster": ("serve", "cluster", "token"),
+    "Server and cluster": ("serve", "cluster", "token", "colonyos"),
     "Tools": ("shell", "completion", "bench", "demo", "simulate"),
 }  # fmt: skip
 

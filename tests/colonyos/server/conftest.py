@@ -1,0 +1,18 @@
+"""Fixtures for the tests of the ColonyOS server."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+
+import pytest
+
+if not all(map(find_spec, ["aiohttp", "coincurve"])):  # they have no wheels for the newest Pythons
+    collect_ignore_glob = ["test_*.py"]
+
+
+@pytest.fixture
+def site(adapter):
+    from support.colonyos.sites import open_site
+
+    with open_site(adapter) as site:
+        yield site

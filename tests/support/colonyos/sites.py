@@ -1,0 +1,92 @@
+"""A ColonyOS server in a thread of this process, and a colony on it."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
+
+from bench.colonyos.client import Client, Identity
+from support.waiting import DEADLINE, join
+from velocity.colonyos import Colony, Executor, User
+from velocity.py.colonyos.server.application import serving
+from velocity.py.colonyos.server.settings import ServerSettings
+
+COLONY, TYPE = "dev", "worker"
+
+
+@contextmanager
+def server_thread(adapter, **settings) -> Iterator[int]:
+    """Serve an adapter, and yield the port."""
+    port, stop = Future(), Future()
+
+    async def serve():
+        try:
+            async with serving(adapter, ServerSettings(port=0, **settings)) as number:
+                port.set_result(number)
+                await asyncio.wrap_future(stop)
+        except Exception as error:
+            port.set_exception(error)
+
+    thread = threading.Thread(target=lambda: asyncio.run(serve()))
+    thread.start()
+    try:
+        yield port.result(DEADLINE)
+    finally:
+        stop.set_result(None)
+        join(thread)
+
+
+def connect(port: int) -> Client:
+    return Client(HTTPConnection("127.0.0.1", port, timeout=DEADLINE))
+
+
+def spec(colony=COLONY, executortype=TYPE, conditions=(), **fields) -> dict:
+    """A function specification as JSON."""
+    where = {"colonyname": colony, "executortype": executortype, **dict(conditions)}
+    return {"funcname": "f", "nodename": "f", "conditions": where, **fields}
+
+
+class Site:
+    """A server with the colony COLONY, its owner, the user "user" and the executor "executor"."""
+
+    def __init__(self, adapter, port: int, stack: ExitStack) -> None:
+        self.adapter, self.port, self._stack = adapter, port, stack
+        self.server_owner = Identity()
+        adapter.set_server_id("", self.server_owner.id)
+        self.owner = self.add_colony(COLONY)
+        self.user = self.add_user("user")
+        self.executor = self.add_executor("executor")
+        self.call = self.connect().call
+
+    def connect(self) -> Client:
+        """Return another connection, which is closed with the site."""
+        return self._stack.enter_context(closing(connect(self.port)))
+
+    def add_colony(self, name) -> Identity:
+        identity = Identity()
+        self.adapter.add_colony(Colony(colonyid=identity.id, name=name))
+        return identity
+
+    def add_user(self, name, colony=COLONY) -> Identity:
+        identity = Identity()
+        self.adapter.add_user(User(colonyname=colony, userid=identity.id, name=name))
+        return identity
+
+    def add_executor(self, name, colony=COLONY, approved=True, **fields) -> Identity:
+        identity = Identity()
+        fields = {"executortype": TYPE, **fields}
+        executor = Executor(executorid=identity.id, executorname=name, colonyname=colony, **fields)
+        self.adapter.add_executor(executor)
+        if approved:
+            self.adapter.approve_executor(executor)
+        return identity
+
+
+@contextmanager
+def open_site(adapter, **settings) -> Iterator[Site]:
+    with server_thread(adapter, **settings) as port, ExitStack() as stack:
+        yield Site(adapter, port, stack)

@@ -1,0 +1,1 @@
+"""The colonyos command: a ColonyOS server, and the import of an existing site."""

@@ -1,0 +1,18 @@
+"""Registers the colonyos command and its actions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from velocity.py.cli.common.options import add_command
+
+
+def add_commands(commands: Any) -> None:
+    parser = add_command(
+        commands,
+        "colonyos",
+        None,
+        "run a ColonyOS server, or import a ColonyOS database",
+        ["colonyos serve -d colonies"],
+    )
+    parser.add_commands("action", help="the action to run")

@@ -1,0 +1,28 @@
+"""Members of a colony: its users and its registered executors."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from velocity.py.colonyos.constants import APPROVED, UNREGISTERED
+from velocity.py.colonyos.storage.store import Store
+
+
+class Member(NamedTuple):
+    name: str
+    is_executor: bool
+    is_approved: bool  # users need no approval
+
+
+def find_member(store: Store, colony_name: str, id: str) -> Member | None:
+    """Return the member with this id. An approved executor precedes a user, who precedes others."""
+    data = store._data
+    executor = data.executors.find_one(
+        {"executorid": id, "colonyname": colony_name, "state": {"$ne": UNREGISTERED}}, "sequence"
+    )
+    if executor is not None and executor["state"] == APPROVED:
+        return Member(executor["executorname"], True, True)
+    user = data.users.find_one({"userid": id, "colonyname": colony_name}, "sequence")
+    if user is not None:
+        return Member(user["name"], False, True)
+    return None if executor is None else Member(executor["executorname"], True, False)

@@ -1,0 +1,1 @@
+"""A ColonyOS server on the adapter. It requires the extra `colonyos`."""

@@ -1,0 +1,62 @@
+"""Turns the body of a request into its reply: parses, authenticates and calls the handler."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
+from inspect import isasyncgenfunction, iscoroutine
+from typing import Any
+
+from velocity.py.colonyos.server.access import MessageType, Request, Role
+from velocity.py.colonyos.server.context import Context
+from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
+from velocity.py.colonyos.server.protocol.envelope import Reply, failure, read_envelope, success
+from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
+from velocity.py.colonyos.server.protocol.signatures import recover_id
+
+
+async def answer(context: Context, body: bytes, is_connected: Callable[[], bool]) -> Reply:
+    """Return the reply to a request. Every error becomes an error reply."""
+
+    def begin() -> tuple[str, Any]:
+        kind, request = _authenticate(context, body, is_connected, is_subscription=False)
+        result = kind.handle(request)
+        return kind.reply_type, result if iscoroutine(result) else success(kind.reply_type, result)
+
+    try:
+        reply_type, result = await context.workers.run(begin)
+        return result if isinstance(result, Reply) else success(reply_type, await result)
+    except Exception as error:
+        return failure(error)
+
+
+async def subscribe(
+    context: Context, body: bytes, is_connected: Callable[[], bool]
+) -> AsyncGenerator[Reply, None]:
+    """Yield the frames of a subscription. An error becomes the last frame."""
+
+    def begin() -> tuple[str, AsyncGenerator[Any, None]]:
+        kind, request = _authenticate(context, body, is_connected, is_subscription=True)
+        return kind.reply_type, kind.handle(request)
+
+    try:
+        reply_type, results = await context.workers.run(begin)
+        async with aclosing(results):
+            async for result in results:
+                yield success(reply_type, result)
+    except Exception as error:
+        yield failure(error)
+
+
+def _authenticate(
+    context: Context, body: bytes, is_connected: Callable[[], bool], is_subscription: bool
+) -> tuple[MessageType[Any], Request]:
+    envelope = read_envelope(body)
+    kind = MESSAGE_TYPES.get(envelope.type)
+    if kind is None:
+        raise access_denied(f"unknown payloadtype {envelope.type!r:.80}")
+    if isasyncgenfunction(kind.handler) != is_subscription:
+        path = "/api" if is_subscription else "/pubsub"
+        raise bad_request(f"{envelope.type} must be sent to {path}")
+    caller = "" if kind.role is Role.ANYONE else recover_id(envelope.payload, envelope.signature)
+    return kind, Request(envelope.message(), caller, context, is_connected)

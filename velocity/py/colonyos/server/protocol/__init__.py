@@ -1,0 +1,1 @@
+"""The wire format of ColonyOS: envelopes, signatures, message fields and error replies."""
