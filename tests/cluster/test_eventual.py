@@ -13,7 +13,7 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
 from support.cluster.nodes import Nodes  # noqa: E402
-from support.waiting import DEADLINE, eventually, join  # noqa: E402
+from support.waiting import DEADLINE, eventually, join, repeat_until  # noqa: E402
 from velocity import BatchOperation, ConsistencyError  # noqa: E402
 from velocity.py.cluster.node import node  # noqa: E402
 from velocity.py.cluster.node.sender import Sender  # noqa: E402
@@ -323,3 +323,20 @@ def test_own_writes_are_restored_after_their_collection_is_recreated(tmp_path):
     apply(4, call)
     assert "a" in state.eventual["logs"]
     state.close()
+
+
+def test_the_document_count_ignores_internal_documents_that_change_concurrently(cluster):
+    db = cluster.nodes["n1"]
+    logs = db.create_collection("logs", consistency="eventual")
+    logs.put("kept", {})
+
+    def leave_tombstones():
+        for n in range(1000):
+            logs.put(str(n), {})
+            logs.delete(str(n))
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(leave_tombstones)
+        counts = {db.stats().documents for _ in repeat_until(writing.done)}
+        writing.result(DEADLINE)
+    assert counts <= {1, 2} and db.stats().documents == 1

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from velocity._core.engine import CollectionBase, Engine
+from velocity._core.errors import NotFoundError
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.records.results import Level, level_of
 
 SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
-    "compactions", "disk_usage", "documents", "expired", "garbage_bytes", "index_memory",
+    "compactions", "disk_usage", "expired", "garbage_bytes", "index_memory",
     "indexes_building", "live_bytes", "memory_overhead", "memory_usage", "name_memory",
     "record_memory", "segments", "table_memory",
 )  # fmt: skip
@@ -25,9 +27,12 @@ def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
         for name in SUMMED:
             counters[name] = counters.get(name, 0) + extra.get(name, 0)
         counters["index_progress"] = min(counters["index_progress"], extra["index_progress"])
-        internal = [name for name in engine.list_collections() if is_internal(name)]
-        counters["documents"] -= sum(len(CollectionBase(engine, name)) for name in internal)
-        names |= {name for name in engine.list_collections() if not is_internal(name)}
+        # The engine's own total includes internal documents, which change in the background.
+        for name in engine.list_collections():
+            if not is_internal(name):
+                with suppress(NotFoundError):  # dropped concurrently
+                    counters["documents"] += len(CollectionBase(engine, name))
+                    names.add(name)
     counters["collections"] += len(names)
     written = counters["garbage_bytes"] + counters["live_bytes"]
     counters["garbage_ratio"] = counters["garbage_bytes"] / written if written else 0.0
