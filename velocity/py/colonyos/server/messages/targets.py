@@ -1,8 +1,10 @@
-"""The targets that messages of several subjects share."""
+"""The targets that messages of several subjects share, and the checks on them."""
 
 from __future__ import annotations
 
+from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.server.access import Request, Target, existing
+from velocity.py.colonyos.server.protocol.errors import access_denied
 from velocity.py.colonyos.types.process import Process
 
 
@@ -17,3 +19,19 @@ def colony_of_process(process: Process) -> str:
 PROCESS = Target(
     lambda request: load_process(request, request.text("processid")), colony_of_process
 )
+
+
+def require_holder(request: Request, process: Process) -> None:
+    """Raise RequestError unless the process is assigned to the caller. It may have finished."""
+    if process.assignedexecutorid != request.caller:
+        raise access_denied(f"process {process.processid!r} is not assigned to the caller")
+
+
+def require_running(request: Request, process: Process) -> None:
+    """Raise RequestError unless the caller is running the process.
+
+    A write that depends on this must also pass `executor_id`, which the adapter checks atomically.
+    """
+    require_holder(request, process)
+    if process.state != RUNNING:
+        raise access_denied(f"process {process.processid!r} is not running")

@@ -1,0 +1,28 @@
+"""The fields `count` and `state` of the messages that list or remove processes and graphs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TypeVar
+
+from velocity.py.colonyos.server.access import Request
+from velocity.py.colonyos.server.protocol.errors import bad_request
+
+T = TypeVar("T")
+
+COUNT_MAX = 100
+
+
+def count_of(request: Request) -> int:
+    count = request.integer("count")
+    if not 0 <= count <= COUNT_MAX:
+        raise bad_request(f"count must be from 0 to {COUNT_MAX}, got {count}")
+    return count
+
+
+def for_state(request: Request, choices: Mapping[int, T]) -> T:
+    """Return the choice for the message's state."""
+    state = request.integer("state")
+    if state not in choices:
+        raise bad_request(f"state must be one of {sorted(choices)}, got {state}")
+    return choices[state]

@@ -1,0 +1,44 @@
+"""The limits on the function and workflow specifications that clients submit."""
+
+from __future__ import annotations
+
+from velocity.py.colonyos.server.access import Request
+from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
+from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
+from velocity.py.colonyos.workflows.workflows import _processes
+
+PRIORITY_MAX = 50_000  # in both directions
+CHANNELS_MAX = 100  # of a process
+WORKFLOW_MAX = 10_000  # function specifications, which one transaction stores
+
+
+def check_function_spec(spec: FunctionSpec) -> None:
+    if abs(spec.priority) > PRIORITY_MAX:
+        raise bad_request(
+            f"priority must be from {-PRIORITY_MAX} to {PRIORITY_MAX}, got {spec.priority}"
+        )
+    if len(spec.channels) > CHANNELS_MAX:
+        raise bad_request(
+            f"a process must have at most {CHANNELS_MAX} channels, got {len(spec.channels)}"
+        )
+
+
+def check_workflow_spec(workflow: WorkflowSpec) -> None:
+    if (count := len(workflow.functionspecs)) > WORKFLOW_MAX:
+        raise bad_request(f"a workflow must have at most {WORKFLOW_MAX} functions, got {count}")
+    for spec in workflow.functionspecs:
+        check_function_spec(spec)
+
+
+def check_same_colony(named: str, colony_name: str, what: str) -> None:
+    """Raise RequestError if part of a message names a colony other than the authorized one."""
+    if named not in ("", colony_name):
+        raise access_denied(f"{what} must be in colony {colony_name!r}, got {named!r:.80}")
+
+
+def check_stored_workflow(request: Request, colony_name: str, text: str) -> None:
+    """Check the workflow of a cron or generator now, so that its runs do not fail later."""
+    workflow = WorkflowSpec.from_json(text)
+    check_same_colony(workflow.colonyname, colony_name, "the workflow")
+    check_workflow_spec(workflow)
+    _processes(colony_name, workflow, None)

@@ -1,0 +1,102 @@
+"""Messages about workflows and their process graphs."""
+
+from __future__ import annotations
+
+from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
+from velocity.py.colonyos.server.messages.listings import count_of, for_state
+from velocity.py.colonyos.server.messages.specs import (
+    check_function_spec,
+    check_same_colony,
+    check_workflow_spec,
+)
+from velocity.py.colonyos.server.messages.targets import (
+    colony_of_process,
+    load_process,
+    require_holder,
+)
+from velocity.py.colonyos.types.graph import ProcessGraph
+from velocity.py.colonyos.types.process import Process
+from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
+
+messages = MessageTable()
+
+
+def _load_graph(request: Request) -> ProcessGraph:
+    id = request.text("processgraphid")
+    return existing(request.adapter.get_process_graph_by_id(id), "process graph", id)
+
+
+_GRAPH = Target(_load_graph, lambda graph: graph.colonyname)
+_SPEC = Target(lambda request: request.object("spec", WorkflowSpec), lambda spec: spec.colonyname)
+_PARENT = Target(
+    lambda request: load_process(request, request.text("parentprocessid")), colony_of_process
+)
+_FINDERS = {
+    WAITING: ColonyOSAdapter.find_waiting_process_graphs,
+    RUNNING: ColonyOSAdapter.find_running_process_graphs,
+    SUCCESS: ColonyOSAdapter.find_successful_process_graphs,
+    FAILED: ColonyOSAdapter.find_failed_process_graphs,
+    CANCELLED: ColonyOSAdapter.find_cancelled_process_graphs,
+}
+_REMOVERS = {
+    NOTSET: ColonyOSAdapter.remove_all_process_graphs_by_colony_name,
+    WAITING: ColonyOSAdapter.remove_all_waiting_process_graphs_by_colony_name,
+    SUCCESS: ColonyOSAdapter.remove_all_successful_process_graphs_by_colony_name,
+    FAILED: ColonyOSAdapter.remove_all_failed_process_graphs_by_colony_name,
+    CANCELLED: ColonyOSAdapter.remove_all_cancelled_process_graphs_by_colony_name,
+}
+
+
+@messages.add("submitworkflowspecmsg", Role.MEMBER, _SPEC)
+def submit_workflow(request: Request, spec: WorkflowSpec) -> ProcessGraph:
+    check_workflow_spec(spec)
+    adapter = request.adapter
+    graph = adapter.add_workflow(spec.colonyname, spec, request.caller, request.caller_name)
+    return adapter.draw_process_graph(graph.processgraphid) or graph
+
+
+@messages.add("getprocessgraphmsg", Role.MEMBER, _GRAPH)
+def get_graph(request: Request, graph: ProcessGraph) -> ProcessGraph:
+    id = graph.processgraphid
+    return existing(request.adapter.draw_process_graph(id), "process graph", id)
+
+
+@messages.add("getprocessgraphsmsg", Role.MEMBER, COLONY)
+def get_graphs(request: Request, colony: str) -> list[ProcessGraph]:
+    found = for_state(request, _FINDERS)(request.adapter, colony, count_of(request))
+    drawn = (request.adapter.draw_process_graph(graph.processgraphid) for graph in found)
+    return [graph for graph in drawn if graph is not None]
+
+
+@messages.add("cancelprocessgraphmsg", Role.MEMBER, _GRAPH)
+def cancel_graph(request: Request, graph: ProcessGraph) -> None:
+    request.adapter.cancel_process_graph(graph.processgraphid)
+
+
+@messages.add("removeprocessgraphmsg", Role.MEMBER, _GRAPH)
+def remove_graph(request: Request, graph: ProcessGraph) -> None:
+    request.adapter.remove_process_graph_by_id(graph.processgraphid, strict=True)
+
+
+@messages.add("removeallprocessgraphsmsg", Role.COLONY_OWNER, COLONY)
+def remove_graphs(request: Request, colony: str) -> None:
+    for_state(request, _REMOVERS)(request.adapter, colony)
+
+
+@messages.add("addchildmsg", Role.MEMBER, _PARENT)
+def add_child(request: Request, parent: Process) -> Process:
+    """The adapter checks that the graph contains the parent and the child."""
+    require_holder(request, parent)
+    spec = request.object("spec", FunctionSpec)
+    check_same_colony(spec.conditions.colonyname, colony_of_process(parent), "the child")
+    check_function_spec(spec)
+    return request.adapter.add_child(
+        request.text("processgraphid"),
+        parent.processid,
+        request.text("childprocessid"),
+        Process.create(spec),
+        request.caller,
+        request.flag("insert"),
+    )
