@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
+from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.identity.members import Member, find_member
+from velocity.py.colonyos.serialization.json_object import J
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.protocol.errors import access_denied
 from velocity.py.colonyos.server.protocol.fields import Fields
@@ -79,6 +81,12 @@ class Target(Generic[T]):
 
 SERVER: Target[None] = Target(lambda _: None, lambda _: "")
 COLONY: Target[str] = Target(lambda request: request.text("colonyname"), str)
+
+
+def carried(field: str, kind: type[J]) -> Target[J]:
+    """Return the target for an object in the message that has its own `colonyname`."""
+    return Target(lambda request: request.object(field, kind), attrgetter("colonyname"))
+
 
 Handler = Callable[[Request, T], Any]
 
