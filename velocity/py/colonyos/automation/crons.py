@@ -53,10 +53,7 @@ class Crons(Store):
             DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
-        checked(cron, Cron, "cron")
-        id = id_or_new(cron.cronid, "cron.cronid")
-        fields: dict[str, Any] = {name: getattr(cron, name) for name in _STORED}
-        fields["sequence"] = data.sequence.next()
+        id, fields = cron_document(data, cron)
         what = f"a cron named {cron.name!r} in colony {cron.colonyname!r} or with id {id!r}"
         insert_once(data.crons, id, fields, what)
         cron.cronid = id
@@ -153,6 +150,15 @@ class Crons(Store):
             colony_name: The colony's name.
         """
         remove_where(self._data.crons, {"colonyname": colony_name})
+
+
+def cron_document(data: Data, cron: Cron) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(cron, Cron, "cron")
+    id = id_or_new(cron.cronid, "cron.cronid")
+    fields: dict[str, Any] = {name: getattr(cron, name) for name in _STORED}
+    fields["sequence"] = data.sequence.next()
+    return id, fields
 
 
 def cron_of(document: Document) -> Cron:

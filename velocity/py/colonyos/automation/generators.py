@@ -57,10 +57,8 @@ class Generators(Store):
             DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
-        checked(generator, Generator, "generator")
-        id = id_or_new(generator.generatorid, "generator.generatorid")
-        fields = _fields(generator)
-        fields.update(firstpack=ZERO_TIME, lastrun=ZERO_TIME, sequence=data.sequence.next())
+        id, fields = generator_document(data, generator)
+        fields.update(firstpack=ZERO_TIME, lastrun=ZERO_TIME)
         insert_once(data.generators, id, fields, f"{_named(generator)} or with id {id!r}")
         generator.generatorid = id
 
@@ -181,6 +179,14 @@ class Generators(Store):
         _ = self._data
         check_text(colony_name, "colony_name")
         self._atomically(lambda step: remove_generators_of(step, colony_name))
+
+
+def generator_document(data: Data, generator: Generator) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(generator, Generator, "generator")
+    id = id_or_new(generator.generatorid, "generator.generatorid")
+    fields = {**_fields(generator), "sequence": data.sequence.next()}
+    return id, fields
 
 
 def remove_generators_of(step: Step, colony_name: str) -> None:

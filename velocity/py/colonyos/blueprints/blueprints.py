@@ -46,9 +46,7 @@ class Blueprints(Store):
             DuplicateKeyError: If the id, or the name in the namespace, already exists.
         """
         data = self._data
-        checked(blueprint, Blueprint, "blueprint")
-        id = id_or_new(blueprint.blueprintid, "blueprint.blueprintid")
-        fields = {**_fields(blueprint), "sequence": data.sequence.next()}
+        id, fields = blueprint_document(data, blueprint)
         insert_once(data.blueprints, id, fields, f"{_named(blueprint)} or with id {id!r}")
         blueprint.blueprintid = id
 
@@ -182,6 +180,14 @@ class Blueprints(Store):
             namespace: The colony name in the metadata.
         """
         return count_where(self._data.blueprints, {"namespace": namespace})
+
+
+def blueprint_document(data: Data, blueprint: Blueprint) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(blueprint, Blueprint, "blueprint")
+    id = id_or_new(blueprint.blueprintid, "blueprint.blueprintid")
+    fields = {**_fields(blueprint), "sequence": data.sequence.next()}
+    return id, fields
 
 
 def _blueprints(data: Data, order: list[str], **wanted: str) -> list[Blueprint]:

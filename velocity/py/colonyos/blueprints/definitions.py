@@ -41,9 +41,7 @@ class BlueprintDefinitions(Store):
             DuplicateKeyError: If the id, or the name in the namespace, already exists.
         """
         data = self._data
-        checked(sd, BlueprintDefinition, "sd")
-        id = id_or_new(sd.blueprintdefinitionid, "sd.blueprintdefinitionid")
-        fields = {**_fields(sd), "sequence": data.sequence.next()}
+        id, fields = definition_document(data, sd)
         what = f"{_description(sd)} or with id {id!r}"
         insert_once(data.blueprintdefinitions, id, fields, what)
         sd.blueprintdefinitionid = id
@@ -137,6 +135,14 @@ class BlueprintDefinitions(Store):
     def count_blueprint_definitions(self) -> int:
         """Return the number of definitions."""
         return len(self._data.blueprintdefinitions)
+
+
+def definition_document(data: Data, sd: BlueprintDefinition) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(sd, BlueprintDefinition, "sd")
+    id = id_or_new(sd.blueprintdefinitionid, "sd.blueprintdefinitionid")
+    fields = {**_fields(sd), "sequence": data.sequence.next()}
+    return id, fields
 
 
 def _definitions(data: Data, **filter: str) -> list[BlueprintDefinition]:

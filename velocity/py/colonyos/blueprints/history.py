@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, remove_where
 from velocity.py.colonyos.storage.store import (
+    Data,
     Store,
     check_text,
     checked,
@@ -30,15 +33,7 @@ class BlueprintHistories(Store):
             DuplicateKeyError: If the id already exists.
         """
         data = self._data
-        checked(history, BlueprintHistory, "history")
-        id = id_or_new(history.historyid, "history.historyid")
-        fields = {
-            "blueprintid": history.blueprintid,
-            "generation": history.generation,
-            "timestamp": history.timestamp,
-            "history": history.to_json(),
-            "sequence": data.sequence.next(),
-        }
+        id, fields = history_document(data, history)
         insert_once(data.blueprinthistory, id, fields, f"blueprint history entry {id!r}")
         history.historyid = id
 
@@ -78,6 +73,20 @@ class BlueprintHistories(Store):
             blueprint_id: The blueprint's id.
         """
         remove_where(self._data.blueprinthistory, {"blueprintid": blueprint_id})
+
+
+def history_document(data: Data, history: BlueprintHistory) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(history, BlueprintHistory, "history")
+    id = id_or_new(history.historyid, "history.historyid")
+    fields = {
+        "blueprintid": history.blueprintid,
+        "generation": history.generation,
+        "timestamp": history.timestamp,
+        "history": history.to_json(),
+        "sequence": data.sequence.next(),
+    }
+    return id, fields
 
 
 def _history(document: Document) -> BlueprintHistory:

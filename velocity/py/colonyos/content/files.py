@@ -41,10 +41,7 @@ class Files(Store):
             DuplicateKeyError: If the id already exists.
         """
         data = self._data
-        checked(file, File, "file")
-        id = id_or_new(file.fileid, "file.fileid")
-        fields: dict[str, Any] = {name: getattr(file, name) for name in _STORED}
-        fields["ref"] = checked(file.ref, Reference, "file.ref").to_json()
+        id, fields = file_document(file)
         fields["sequencenr"] = add_to_counter(data.security, FILES, 1)
         fields["added"] = now()
         insert_once(data.files, id, fields, f"a file with id {id!r}")
@@ -203,6 +200,16 @@ class Files(Store):
             name: The file's name.
         """
         remove_where(self._data.files, {"colonyname": colony_name, "name": name})
+
+
+def file_document(file: File) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(file, File, "file")
+    id = id_or_new(file.fileid, "file.fileid")
+    fields: dict[str, Any] = {name: getattr(file, name) for name in _STORED}
+    fields["ref"] = checked(file.ref, Reference, "file.ref").to_json()
+    fields.update(sequencenr=file.sequencenr, added=file.added)
+    return id, fields
 
 
 def _revisions(data: Data, colony_name: str, label: str, name: str, most: int | None) -> list[File]:

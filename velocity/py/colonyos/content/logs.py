@@ -64,15 +64,8 @@ class Logs(Store):
             ProcessStateError: If `executor_id` is given and the process is not `RUNNING`.
         """
         data = self._data
-        line = {
-            "processid": process_id,
-            "colonyname": colony_name,
-            "executorname": executor_name,
-            "message": msg,
-            "timestamp": checked_int(timestamp, "timestamp"),
-            "added": now() if added is None else checked(added, datetime, "added"),
-            "sequence": data.sequence.next(),
-        }
+        log = Log(process_id, colony_name, executor_name, msg, timestamp)
+        line = log_fields(data, log, now() if added is None else added)
         if executor_id is None:
             data.logs.add(line)
             return
@@ -204,6 +197,19 @@ class Logs(Store):
     def remove_all_logs(self) -> None:
         """Remove the log lines of all colonies."""
         self._data.logs.delete_where({})
+
+
+def log_fields(data: Data, log: Log, added: datetime) -> dict[str, Any]:
+    """Return the fields of a new document. Raises SchemaError."""
+    return {
+        "processid": log.processid,
+        "colonyname": log.colonyname,
+        "executorname": log.executorname,
+        "message": log.message,
+        "timestamp": checked_int(log.timestamp, "timestamp"),
+        "added": checked(added, datetime, "added"),
+        "sequence": data.sequence.next(),
+    }
 
 
 def _of_executor(name: str, colony_name: str | None) -> dict[str, Any]:

@@ -75,9 +75,7 @@ class Snapshots(Store):
             DuplicateKeyError: If the id, or the name in the colony, already exists.
         """
         data = self._data
-        checked(snapshot, Snapshot, "snapshot")
-        id = id_or_new(snapshot.snapshotid, "snapshot.snapshotid")
-        fields = _fields(data, snapshot)
+        id, fields = snapshot_document(data, snapshot)
         if snapshot.added == ZERO_TIME:
             fields["added"] = now()
         insert_once(data.snapshots, id, fields, f"{_named(snapshot)} or with id {id!r}")
@@ -170,6 +168,14 @@ class Snapshots(Store):
             colony_name: The colony's name.
         """
         remove_where(self._data.snapshots, {"colonyname": colony_name})
+
+
+def snapshot_document(data: Data, snapshot: Snapshot) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(snapshot, Snapshot, "snapshot")
+    id = id_or_new(snapshot.snapshotid, "snapshot.snapshotid")
+    fields = _fields(data, snapshot)
+    return id, fields
 
 
 def _newest_files(data: Data, step: Step, colony_name: str, label: str) -> list[str]:

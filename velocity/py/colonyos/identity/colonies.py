@@ -5,6 +5,8 @@ Ids are not unique: a lookup by id returns the oldest colony.
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
 from velocity.py.api.database import VelocityDB
@@ -14,6 +16,7 @@ from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.scheduling.pauses import set_paused
 from velocity.py.colonyos.storage.pieces import remove_in_pieces
 from velocity.py.colonyos.storage.store import (
+    Data,
     Step,
     Store,
     check_text,
@@ -46,11 +49,9 @@ class Colonies(Store):
             DuplicateKeyError: If the name already exists.
         """
         data = self._data
-        checked(colony, Colony, "colony")
-        id = id_or_new(colony.colonyid, "colony.colonyid")
-        fields = {"colonyid": id, "name": colony.name, "sequence": data.sequence.next()}
-        insert_once(data.colonies, new_id(), fields, f"colony {colony.name!r}")
-        colony.colonyid = id
+        id, fields = colony_document(data, colony)
+        insert_once(data.colonies, id, fields, f"colony {colony.name!r}")
+        colony.colonyid = fields["colonyid"]
 
     def get_colonies(self) -> list[Colony]:
         """Return all colonies."""
@@ -145,6 +146,14 @@ class Colonies(Store):
         with finishing(f"Colony {colony_name!r} may be partly removed. Repeat the call"):
             _remove_data_in_pieces(data.db, colony_name)
             self._atomically(lambda step: _remove_record(step, colony_name))
+
+
+def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(colony, Colony, "colony")
+    id = id_or_new(colony.colonyid, "colony.colonyid")
+    fields = {"colonyid": id, "name": colony.name, "sequence": data.sequence.next()}
+    return new_id(), fields
 
 
 def _remove_all(step: Step, colony_name: str) -> None:

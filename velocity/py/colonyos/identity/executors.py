@@ -29,6 +29,7 @@ from velocity.py.colonyos.types.identity import Allocations, Capabilities, Execu
 from velocity.py.values.ids import new_id
 
 _REGISTERED = {"state": {"$ne": UNREGISTERED}}
+_KEPT = ("requirefuncreg", "sequence")  # when a removed executor is registered again
 
 
 class Executors(Store):
@@ -47,32 +48,14 @@ class Executors(Store):
             DuplicateKeyError: If the colony already has a registered executor with this name.
         """
         data = self._data
-        checked(executor, Executor, "executor")
-        id = id_or_new(executor.executorid, "executor.executorid")
-        check_texts(colonyname=executor.colonyname, executorname=executor.executorname)
-        named = {"colonyname": executor.colonyname, "executorname": executor.executorname}
-        registered = {
-            "executorid": id,
-            "executortype": executor.executortype,
-            "state": PENDING,
-            "commissiontime": now(),
-            "lastheardfromtime": executor.lastheardfromtime,
-            "locationname": executor.locationname,
-            "capabilities": _capabilities_text(executor.capabilities),
-            "allocations": _allocations_text(executor.allocations),
-            "blueprintid": executor.blueprintid,
-            "blueprintgen": executor.blueprintgen,
-        }
-        only_new = {
-            **named,
-            "requirefuncreg": executor.requirefuncreg,
-            "sequence": data.sequence.next(),
-        }
-        removed = {**named, "state": UNREGISTERED}
-        if data.executors.find_one_and_update(removed, registered) is None:
+        id, fields = executor_document(data, executor)
+        fields.update(state=PENDING, commissiontime=now())
+        removed = {**_named(executor.colonyname, executor.executorname), "state": UNREGISTERED}
+        renewed = {name: value for name, value in fields.items() if name not in _KEPT}
+        if data.executors.find_one_and_update(removed, renewed) is None:
             what = f"executor {executor.executorname!r} of colony {executor.colonyname!r}"
-            insert_once(data.executors, new_id(), {**registered, **only_new}, what)
-        executor.executorid = id
+            insert_once(data.executors, id, fields, what)
+        executor.executorid = fields["executorid"]
 
     def set_allocations(
         self, colony_name: str, executor_name: str, allocations: Allocations
@@ -289,6 +272,30 @@ class Executors(Store):
         data = self._data
         if data.executors.update_where({"executorid": _id(executor)}, {"state": state}):
             executor.state = state
+
+
+def executor_document(data: Data, executor: Executor) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(executor, Executor, "executor")
+    id = id_or_new(executor.executorid, "executor.executorid")
+    check_texts(colonyname=executor.colonyname, executorname=executor.executorname)
+    fields = {
+        "executorid": id,
+        "executortype": executor.executortype,
+        "state": executor.state,
+        "commissiontime": executor.commissiontime,
+        "lastheardfromtime": executor.lastheardfromtime,
+        "locationname": executor.locationname,
+        "capabilities": _capabilities_text(executor.capabilities),
+        "allocations": _allocations_text(executor.allocations),
+        "blueprintid": executor.blueprintid,
+        "blueprintgen": executor.blueprintgen,
+        "colonyname": executor.colonyname,
+        "executorname": executor.executorname,
+        "requirefuncreg": executor.requirefuncreg,
+        "sequence": data.sequence.next(),
+    }
+    return new_id(), fields
 
 
 def _named(colony_name: str, executor_name: str) -> dict[str, str]:

@@ -8,6 +8,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.serialization.json_values import read_json, write_json
 from velocity.py.colonyos.storage.store import (
+    Data,
     Store,
     check_text,
     check_texts,
@@ -34,9 +35,7 @@ class Functions(Store):
             DuplicateKeyError: If the id already exists.
         """
         data = self._data
-        fields = _fields(function)
-        id = id_or_new(function.functionid, "function.functionid")
-        fields["sequence"] = data.sequence.next()
+        id, fields = function_document(data, function)
         insert_once(data.functions, id, fields, f"function {id!r}")
         function.functionid = id
 
@@ -225,6 +224,14 @@ class Functions(Store):
         _ = self._data
         check_texts(colony_name=colony_name, executor_name=executor_name, name=name)
         return {"colonyname": colony_name, "executorname": executor_name, "funcname": name}
+
+
+def function_document(data: Data, function: Function) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    fields = _fields(function)
+    id = id_or_new(function.functionid, "function.functionid")
+    fields["sequence"] = data.sequence.next()
+    return id, fields
 
 
 def _seconds(value: float, what: str) -> float:

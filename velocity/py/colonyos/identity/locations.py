@@ -6,8 +6,11 @@ have it.
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.store import (
+    Data,
     Store,
     check_text,
     check_texts,
@@ -32,20 +35,10 @@ class Locations(Store):
             DuplicateKeyError: If the name already exists in the colony.
         """
         data = self._data
-        checked(location, Location, "location")
-        id = id_or_new(location.locationid, "location.locationid")
-        fields = {
-            "locationid": id,
-            "name": location.name,
-            "colonyname": location.colonyname,
-            "description": location.description,
-            "long": location.long,
-            "lat": location.lat,
-            "sequence": data.sequence.next(),
-        }
+        id, fields = location_document(data, location)
         what = f"location {location.name!r} of colony {location.colonyname!r}"
-        insert_once(data.locations, new_id(), fields, what)
-        location.locationid = id
+        insert_once(data.locations, id, fields, what)
+        location.locationid = fields["locationid"]
 
     def get_locations_by_colony_name(self, colony_name: str) -> list[Location]:
         """Return a colony's locations.
@@ -111,6 +104,22 @@ class Locations(Store):
         data = self._data
         check_text(colony_name, "colony_name")
         data.locations.delete_where({"colonyname": colony_name})
+
+
+def location_document(data: Data, location: Location) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(location, Location, "location")
+    id = id_or_new(location.locationid, "location.locationid")
+    fields = {
+        "locationid": id,
+        "name": location.name,
+        "colonyname": location.colonyname,
+        "description": location.description,
+        "long": location.long,
+        "lat": location.lat,
+        "sequence": data.sequence.next(),
+    }
+    return new_id(), fields
 
 
 def _location(document: Document) -> Location:

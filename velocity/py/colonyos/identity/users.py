@@ -6,8 +6,11 @@ to all that have it.
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.store import (
+    Data,
     Store,
     check_text,
     check_texts,
@@ -32,19 +35,10 @@ class Users(Store):
             DuplicateKeyError: If the name already exists in the colony.
         """
         data = self._data
-        checked(user, User, "user")
-        id = id_or_new(user.userid, "user.userid")
-        fields = {
-            "colonyname": user.colonyname,
-            "userid": id,
-            "name": user.name,
-            "email": user.email,
-            "phone": user.phone,
-            "sequence": data.sequence.next(),
-        }
+        id, fields = user_document(data, user)
         what = f"user {user.name!r} of colony {user.colonyname!r}"
-        insert_once(data.users, new_id(), fields, what)
-        user.userid = id
+        insert_once(data.users, id, fields, what)
+        user.userid = fields["userid"]
 
     def get_users(self) -> list[User]:
         """Return the users of all colonies."""
@@ -133,6 +127,21 @@ class Users(Store):
         data = self._data
         check_text(colony_name, "colony_name")
         data.users.delete_where({"colonyname": colony_name})
+
+
+def user_document(data: Data, user: User) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a new document. Raises SchemaError."""
+    checked(user, User, "user")
+    id = id_or_new(user.userid, "user.userid")
+    fields = {
+        "colonyname": user.colonyname,
+        "userid": id,
+        "name": user.name,
+        "email": user.email,
+        "phone": user.phone,
+        "sequence": data.sequence.next(),
+    }
+    return new_id(), fields
 
 
 def _user(document: Document) -> User:

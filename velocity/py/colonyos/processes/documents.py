@@ -71,6 +71,16 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
 
     Raises SchemaError.
     """
+    id, fields = process_document(data, process, moment)
+    if not process.attributes and not process.spec.env:
+        return NewProcess(id, fields, [], [])
+    attributes = attributes_with_env(id, process, fields["colonyname"])
+    documents = [attribute_document(data, each, moment) for each in attributes]
+    return NewProcess(id, fields, attributes, documents)
+
+
+def process_document(data: Data, process: Process, moment: datetime) -> tuple[str, dict[str, Any]]:
+    """Return the id and the fields of a process submitted at `moment`. Raises SchemaError."""
     spec = checked(process, Process, "process").spec
     conditions = checked(spec, FunctionSpec, "process.spec").conditions
     checked(conditions, Conditions, "process.spec.conditions")
@@ -109,11 +119,7 @@ def new_process(data: Data, process: Process, moment: datetime) -> NewProcess:
             "dependencies": texts(conditions.dependencies, "conditions.dependencies"),
             "gpu": _gpu_json(conditions.gpu),
         }
-    if not process.attributes and not spec.env:
-        return NewProcess(id, fields, [], [])
-    attributes = _attributes(id, process, conditions.colonyname)
-    documents = [attribute_document(data, each, moment) for each in attributes]
-    return NewProcess(id, fields, attributes, documents)
+    return id, fields
 
 
 def _template(conditions: Conditions) -> dict[str, Any]:
@@ -277,7 +283,7 @@ def _gpu_json(gpu: Any) -> str:
     return text
 
 
-def _attributes(id: str, process: Process, colony_name: str) -> list[Attribute]:
+def attributes_with_env(id: str, process: Process, colony_name: str) -> list[Attribute]:
     """Return the process's attributes and one for each item of env, which takes precedence."""
     env = checked(process.spec.env or {}, dict, "spec.env")
     given = checked(process.attributes or [], list, "attributes")
