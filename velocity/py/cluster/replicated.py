@@ -208,7 +208,7 @@ class ReplicatedBackend(RpcBackend):
             key = None
             if collection is not None and method.name in BY_ID and args:
                 key = self.node.replica.quorum_read_key(collection.name, args[0])
-            self.node.read_barrier(self._config.timeout, key)
+            self.node.before_read(self._config.timeout, key)
         target = None if collection is None else named(collection)
         call = WireCall(method, target, list(args), dict(kwargs))
         found = self.node.replica.reading(lambda db: execute(db, call, session or Session()))

@@ -23,6 +23,7 @@ from velocity.py.cluster.node.machine import NodeStateMachine
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
+from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
 from velocity.py.cluster.raft.consensus import DATA, ENTRY_MAX, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
@@ -346,7 +347,11 @@ class Node(Driver):
         call = Call(payload, None, Wait())
         self.submit(self.writes, call)
         self.writes.wake_if_due()
-        return _wait_for(call, self.writes, timeout)
+        reply = _wait_for(call, self.writes, timeout)
+        if current.scope is not None:
+            current.scope.has_written = True
+            current.scope.synced = self  # the entry follows all that were committed before
+        return reply
 
     def write_soon(self, call: Call) -> None:
         """Submit a task's write in the next iteration of its event loop.
@@ -391,6 +396,19 @@ class Node(Driver):
         """
         if not self.can_read_locally():
             self._wait_for_barrier(document, timeout)
+
+    def before_read(self, timeout: float, document: Any = None) -> None:
+        """Like `read_barrier`, but wait at most once in a RequestScope."""
+        scope = current.scope
+        if scope is None:
+            self.read_barrier(timeout, document)
+        elif scope.synced is self:
+            self.check_serving()
+        else:
+            if self.leader is None:  # otherwise each queued request would wait in its turn
+                timeout = max(0.0, scope.arrived + timeout - steady_clock())
+            self.read_barrier(timeout)
+            scope.synced = self
 
     def await_acks(self, count: int, timeout: float) -> None:
         """Wait until `count` nodes have persisted the entries that this node has applied.

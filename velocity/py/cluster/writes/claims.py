@@ -51,7 +51,7 @@ class Claims:
         while True:
             matches = self._matches(collection, filter, sort)
             if not matches:  # only this result must be current, because it is not in the log
-                proposer.node.read_barrier(proposer.timeout)
+                proposer.node.before_read(proposer.timeout)
                 if not (matches := self._matches(collection, filter, sort)):
                     return None
             candidates = self._reserve(collection._number, matches)

@@ -89,7 +89,7 @@ class Evaluation(RpcBackend):
     def _begin_attempt(self) -> None:
         if self._since is None:
             self._attempts.begin()
-            self.proposer.node.read_barrier(self.proposer.timeout)
+            self.proposer.node.before_read(self.proposer.timeout)
             replica = self.proposer.node.replica
             self._since = replica.reading(lambda db: db[REPLICA_META][APPLIED]["clock"])
             self._searches = []

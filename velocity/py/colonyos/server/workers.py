@@ -7,6 +7,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
+from velocity.py.cluster.node.request_scope import RequestScope
+
 T = TypeVar("T")
 
 THREADS = 32  # concurrent writes share a sync or a Raft round
@@ -17,5 +19,9 @@ class Workers(ThreadPoolExecutor):
         super().__init__(THREADS, "velocity-colonyos")
 
     def run(self, function: Callable[..., T], *arguments: Any) -> asyncio.Future[T]:
-        """Call a function in a thread. Once it has begun, cancellation does not stop it."""
-        return asyncio.get_running_loop().run_in_executor(self, function, *arguments)
+        """Call a function in a thread. Once it has begun, cancellation does not stop it.
+
+        On a cluster node, the function's reads share one read barrier.
+        """
+        loop = asyncio.get_running_loop()
+        return loop.run_in_executor(self, RequestScope().run, function, *arguments)
