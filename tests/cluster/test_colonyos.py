@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import subprocess
 import sys
@@ -14,7 +15,9 @@ pytest.importorskip("pysyncobj")
 from support.cluster.clusters import ROOT, Cluster  # noqa: E402
 from support.colonyos.node import COLONY, TYPE, claims  # noqa: E402
 from support.processes.programs import Program  # noqa: E402
-from support.waiting import eventually, join  # noqa: E402
+from support.waiting import DEADLINE, eventually, join  # noqa: E402
+from velocity import Config, UnavailableError, restore  # noqa: E402
+from velocity.py.cluster.node.request_scope import RequestScope  # noqa: E402
 from velocity.py.colonyos import (  # noqa: E402
     Colony,
     ColonyOSAdapter,
@@ -83,3 +86,40 @@ def test_no_process_is_assigned_twice(tmp_path):
         child.communicate()
         for name in list(cluster.nodes):
             cluster.stop(name)
+
+
+def test_insertion_order_holds_across_nodes_and_after_a_restore(tmp_path):
+    names = [f"colony{n}" for n in range(9)]
+    with Cluster(tmp_path, timeout=DEADLINE) as cluster:
+        adapters = [ColonyOSAdapter(db) for db in cluster.nodes.values()]
+        for name, adapter in zip(names[:-1], itertools.cycle(adapters)):
+            adapter.add_colony(Colony(name=name))
+        cluster.nodes["n1"].backup(tmp_path / "backup")
+    restore(tmp_path / "backup", tmp_path / "restored")
+    with ColonyOSAdapter(Config(tmp_path / "restored")) as adapter:
+        adapter.add_colony(Colony(name=names[-1]))
+        assert [each.name for each in adapter.get_colonies()] == names
+
+
+def test_request_that_loses_the_majority_after_its_write(tmp_path):
+    """It can still read, and it never reports that it had no effect."""
+    with Cluster(tmp_path, timeout=DEADLINE) as cluster:
+        db = cluster.nodes["n1"]
+        jobs = db.create_collection("jobs", consistency="strong")
+
+        def request():
+            jobs.put("first", {})
+            cluster.stop("n2")
+            cluster.stop("n3")
+            eventually(lambda: db.cluster.leader() is None)
+            assert [each.id for each in jobs.find({})] == ["first"]
+            db._backend.node.read_barrier(0)
+
+        with pytest.raises(UnavailableError, match="other. The outcome is unknown") as raised:
+            RequestScope().run(request)
+        assert raised.value.outcome == "unknown"
+
+        queued = RequestScope()
+        queued.arrived -= 2 * DEADLINE
+        with pytest.raises(UnavailableError, match="had no effect"):
+            queued.run(jobs.get, "first")

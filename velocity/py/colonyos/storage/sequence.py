@@ -2,6 +2,8 @@
 
 It uses the hi/lo scheme, so that a number does not cost a write: a block is reserved in the
 database before any of its numbers is used, and the rest of it is discarded when the process exits.
+
+Blocks would order a cluster's documents by the node that added them, so nodes use the time instead.
 """
 
 from __future__ import annotations
@@ -9,16 +11,20 @@ from __future__ import annotations
 import threading
 import weakref
 from collections import deque
+from time import time_ns
 
 from velocity._core.engine import after_fork, detect_fork
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.runtime.threads import released_on_fork
 
 BLOCK = 1_000_000
 READY = 1000  # numbers moved from the block to the deque at once; must divide BLOCK
 FILES = "files"  # counts the revisions of files that were added
 _ID = "sequence"
+_NODES = "nodes"  # counts the instances of NodeSequence that have been used
+_NODE_BITS = 10  # with microseconds in the others, 63 bits last until the year 2255
 
 
 class Sequence:
@@ -43,6 +49,9 @@ class Sequence:
     def _make_ready(self) -> None:
         with self._lock:
             if self._next == self._end:
+                if counter(self._counters, _NODES):  # such as a restored backup of a cluster
+                    floor = {"$max": {"count": _microseconds() << _NODE_BITS}}
+                    self._counters.find_one_and_update({"_id": _ID}, floor, upsert=True)
                 self._end = add_to_counter(self._counters, _ID, BLOCK)
                 self._next = self._end - BLOCK
             first = self._next + 1
@@ -50,8 +59,37 @@ class Sequence:
             self.ready.extend(range(first, first + READY))
 
 
+class NodeSequence(Sequence):
+    """The sequence of a cluster node: the time, followed by bits that differ between nodes.
+
+    The numbers of different nodes are in order to within the difference of their clocks.
+    """
+
+    def __init__(self, db: VelocityDB, counters: Collection) -> None:
+        super().__init__(db, counters)
+        self._node: int | None = None
+        self._time = 0
+
+    def next(self) -> int:
+        """The next number."""
+        if self._node is None:  # without the lock, since it may wait for a majority
+            self._node = add_to_counter(self._counters, _NODES, 1) % (1 << _NODE_BITS)
+        with self._lock:
+            self._time = max(self._time + 1, _microseconds())
+            return self._time << _NODE_BITS | self._node
+
+
+def _microseconds() -> int:
+    return time_ns() // 1000
+
+
 _sequences: weakref.WeakValueDictionary[int, Sequence] = weakref.WeakValueDictionary()
 _finding = released_on_fork(threading.Lock())  # guards _sequences
+
+
+def is_node(db: VelocityDB) -> bool:
+    """Return True if the database is a cluster node in this process."""
+    return isinstance(db._backend, EmbeddedBackend) and db._backend.config.cluster is not None
 
 
 def sequence_of(db: VelocityDB, counters: Collection) -> Sequence:
@@ -59,7 +97,8 @@ def sequence_of(db: VelocityDB, counters: Collection) -> Sequence:
     with _finding:
         sequence = _sequences.get(id(db))
         if sequence is None:
-            sequence = _sequences[id(db)] = Sequence(db, counters)
+            kind = NodeSequence if is_node(db) else Sequence
+            sequence = _sequences[id(db)] = kind(db, counters)
         return sequence
 
 

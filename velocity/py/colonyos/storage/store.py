@@ -30,13 +30,12 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import Transaction
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.storage.collections import LAYOUTS, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
-from velocity.py.colonyos.storage.sequence import sequence_of
+from velocity.py.colonyos.storage.sequence import is_node, sequence_of
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
@@ -150,8 +149,7 @@ class Store:
         self._open: Data | None = None
         self._owned = not isinstance(config, VelocityDB)
         self._db = config if isinstance(config, VelocityDB) else VelocityDB(config)
-        backend = self._db._backend
-        self._on_node = isinstance(backend, EmbeddedBackend) and backend.config.cluster is not None
+        self._on_node = is_node(self._db)
         try:
             self._make_collections()
             self._open = Data(self._db)
