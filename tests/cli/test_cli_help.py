@@ -24,7 +24,9 @@ COMMANDS = {
     for parser in (command, *command.visible_commands.values())
 }
 EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
-LOCAL_EXAMPLES = [e for e in EXAMPLES if not re.search("--connect|velocity serve|://", e)]
+LOCAL_EXAMPLES = [
+    e for e in EXAMPLES if not re.search("--connect|velocity (colonyos )?serve|://", e)
+]
 
 UNUSED_WITH_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
 FOR_COMPATIBILITY = {

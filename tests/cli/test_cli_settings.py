@@ -10,8 +10,9 @@ import pytest
 import velocity
 from velocity import ConfigError
 from velocity.py.cli import main
+from velocity.py.cli.common.settings import Settings
 from velocity.py.cli.program import make_parser
-from velocity.py.cli.serving import serve
+from velocity.py.cli.serving.options import server_config
 
 NODE = """
 data_dir = "data"
@@ -34,7 +35,8 @@ def serve_config(toml, *flags):
     if toml is not None:
         Path("f.toml").write_text(toml)
         flags = ("--config", "f.toml", *flags)
-    return serve._config(make_parser().parse_args(["serve", *flags]))
+    options = make_parser().parse_args(["serve", *flags])
+    return server_config(options, Settings(options))
 
 
 @pytest.mark.parametrize(

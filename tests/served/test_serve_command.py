@@ -184,8 +184,8 @@ def test_signal_delivered_to_another_thread_stops_the_server(tmp_path):
     program = """
 import signal, sys, threading
 from velocity.py.cli import main
-from velocity.py.cli.serving import serve
-serve.HEALTH_CHECK_INTERVAL = 3600
+from velocity.py.cli.serving import service
+service.HEALTH_CHECK_INTERVAL = 3600
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 sys.exit(main(sys.argv[1:]))

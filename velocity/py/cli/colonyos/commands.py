@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity.py.cli.colonyos import serving
 from velocity.py.cli.common.options import add_command
 
 
@@ -15,4 +16,5 @@ def add_commands(commands: Any) -> None:
         "run a ColonyOS server, or import a ColonyOS database",
         ["colonyos serve -d colonies"],
     )
-    parser.add_commands("action", help="the action to run")
+    actions = parser.add_commands("action", help="the action to run")
+    serving.add_action(actions)

@@ -1,4 +1,4 @@
-"""The web UI's TLS certificate, which is reloaded when its files change."""
+"""The TLS certificate of an HTTP server, which is reloaded when its files change."""
 
 from __future__ import annotations
 
@@ -17,17 +17,21 @@ logger = logging.getLogger("velocity")
 class Certificate:
     """A certificate and its key. Browsers present no certificate, so it has no CA. Thread-safe."""
 
-    def __init__(self, cert: str, key: str) -> None:
-        """Raises ConfigError if the files are unreadable or invalid."""
-        self._cert, self._key = cert, key
+    def __init__(self, cert: str, key: str, server: str) -> None:
+        """Raises ConfigError if the files are unreadable or invalid. `server` is for warnings."""
+        self._cert, self._key, self._server = cert, key, server
         self._lock = threading.Lock()
         self._seen = self._contents()
         self._context = self._load()
 
+    def context(self) -> ssl.SSLContext:
+        """Return the context for a new connection."""
+        self.reload()
+        return self._context
+
     def wrap(self, connection: socket.socket) -> socket.socket:
         """Add TLS to an accepted connection. The handshake runs on its first read."""
-        self.reload()
-        return self._context.wrap_socket(
+        return self.context().wrap_socket(
             connection, server_side=True, do_handshake_on_connect=False
         )
 
@@ -41,7 +45,7 @@ class Certificate:
             try:
                 self._context = self._load()
             except ConfigError as error:
-                logger.warning("web UI: the previous certificate stays in use: %s", error)
+                logger.warning("%s: the previous certificate stays in use: %s", self._server, error)
 
     def _contents(self) -> list[bytes] | None:
         with suppress(OSError):  # _load reports it

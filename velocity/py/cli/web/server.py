@@ -76,7 +76,7 @@ class PageServer:
                 f"{address.text} is not a loopback address, so the web UI requires a TLS "
                 "certificate, its key and a token"
             )
-        self.certificate = None if certificate is None else Certificate(*certificate)
+        self.certificate = None if certificate is None else Certificate(*certificate, "web UI")
         self._certificate_path = certificate and certificate[0]
         try:
             self._server = _Server(config, address, token, self.certificate)

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 from aiohttp import web
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.context import open_context
 from velocity.py.colonyos.server.dispatch import answer
+from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
 
 
 @asynccontextmanager
-async def serving(adapter: ColonyOSAdapter, settings: ServerSettings) -> AsyncIterator[int]:
+async def serving(
+    adapter: ColonyOSAdapter, settings: ServerSettings, listener: Listener | None = None
+) -> AsyncIterator[int]:
     """Serve requests while the block runs. Yields the port."""
+    listener = listener or Listener(settings.host, settings.port)
+    settings = replace(settings, port=listener.port)
     async with open_context(adapter, settings) as context:
 
         async def api(request: web.Request) -> web.Response:
@@ -32,7 +38,9 @@ async def serving(adapter: ColonyOSAdapter, settings: ServerSettings) -> AsyncIt
         runner = web.AppRunner(application, access_log=None, handler_cancellation=True)
         await runner.setup()
         try:
-            await web.TCPSite(runner, settings.host, settings.port).start()
+            await web.SockSite(
+                runner, listener, ssl_context=listener.tls and listener.tls()
+            ).start()
             yield runner.addresses[0][1]
         finally:
             context.stop_waiting()

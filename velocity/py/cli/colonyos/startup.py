@@ -1,0 +1,117 @@
+"""Starts a ColonyOS server. It checks the settings and binds the port before it creates a file."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import shlex
+from pathlib import Path
+
+from velocity._core.errors import UnavailableError
+from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
+from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.settings import Settings, warn
+from velocity.py.cli.serving.options import server_config
+from velocity.py.cli.serving.service import SIGNAL_POLL, Service, open_service
+from velocity.py.cli.web.certificate import Certificate
+from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.server.application import serving
+from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.server_key import KEY_FILE, establish_server_id
+from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.colonyos.server.thread import in_thread
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import StorageMode
+from velocity.py.wire.addresses import Address, host_and_port
+
+
+def run_server(options: argparse.Namespace) -> int:
+    proposed_id, files = read_server_id(), read_certificate(options)
+    settings = read_settings(options, tls=files is not None)
+    _check_tls(options, settings)
+    config = _config(options)
+    certificate = None if files is None else Certificate(*files, "ColonyOS API")
+    tls = None if certificate is None else certificate.context
+    logging.getLogger("velocity.colonyos").setLevel(logging.INFO)
+    with (
+        Listener(settings.host, settings.port, tls) as listener,
+        open_service(options, config) as service,
+    ):
+        key = Path(str(config.data_dir), KEY_FILE).absolute()
+        if (site := _open_site(service, key.parent, proposed_id)) is None:
+            return service.run_until_shutdown()  # returns at once
+        adapter, server_id, is_key_new = site
+        if proposed_id not in (None, server_id):
+            warn(options, f"COLONIES_SERVER_ID has no effect: the stored server id is {server_id}")
+        if files:
+            service.db._backend.admin.monitor_certificate(files[0])
+        with in_thread(serving(adapter, settings, listener)) as port:
+            if is_key_new:
+                _print_first_steps(service, settings, port, key)
+            url = f"http{'s' if tls else ''}://{host_and_port((settings.host, port))}"
+            key_file = str(key) if is_key_new else None
+            service.report_ready(url, url=url, port=port, server_id=server_id, key_file=key_file)
+            return service.run_until_shutdown(None if certificate is None else certificate.reload)
+
+
+def _check_tls(options: argparse.Namespace, settings: ServerSettings) -> None:
+    """COLONIES_TLS=false does not replace --insecure: ColonyOS's sample settings contain it."""
+    if (options.tls_cert or options.tls_key) and not (options.tls_ca or options.http):
+        raise InputError(
+            "--tls-cert and --tls-key are for the database and require --tls-ca. "
+            "For the ColonyOS API, pass --api-tls-cert and --api-tls-key"
+        )
+    if not (Address("", host=settings.host).is_local or settings.tls or options.insecure):
+        raise InputError(
+            f"{settings.host} is not a loopback address and requires TLS. Pass --api-tls-cert and "
+            "--api-tls-key, or --insecure to disable encryption"
+        )
+
+
+def _config(options: argparse.Namespace) -> Config:
+    settings = Settings(options)
+    settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
+    config = server_config(options, settings)
+    mode = config.storage_mode
+    if not mode.durable:
+        raise InputError("a ColonyOS server requires a data directory, got memory-only mode")
+    if config.read_only or config.share:
+        raise InputError("a ColonyOS server must own its directory. Remove read_only and share")
+    if mode is not StorageMode.PERSISTENT and not config.sync_writes and config.cluster is None:
+        warn(
+            options,
+            f"in {mode.value} mode, a crash loses up to {config.flush_interval:g} s of "
+            "acknowledged writes. Use persistent mode or --sync-writes",
+        )
+    return config
+
+
+def _open_site(
+    service: Service, directory: Path, proposed_id: str | None
+) -> tuple[ColonyOSAdapter, str, bool] | None:
+    """Wait until the cluster is available. Returns None if the server must stop first."""
+    is_reported = False
+    while not service.signals.shutdown.is_set() and not service.has_ended:
+        try:
+            adapter = ColonyOSAdapter(service.db)
+            return adapter, *establish_server_id(adapter, directory, proposed_id)
+        except UnavailableError as error:
+            if not is_reported:
+                service.notify(f"waiting for the cluster: {error}")
+            is_reported = True
+            service.signals.shutdown.wait(SIGNAL_POLL)
+    return None
+
+
+def _print_first_steps(service: Service, settings: ServerSettings, port: int, key: Path) -> None:
+    host = "localhost" if Address("", host=settings.host).is_wildcard else settings.host
+    service.notify(f"created the server owner's key in {key}. Backups do not include it")
+    print_notice(
+        "To add a colony, run in another terminal:\n"
+        f"  export COLONIES_SERVER_HOST={host} COLONIES_SERVER_PORT={port} "
+        f"COLONIES_TLS={str(settings.tls).lower()}\n"
+        f"  export COLONIES_SERVER_PRVKEY=$(cat {shlex.quote(str(key))})\n"
+        "  colonies security generate  # prints the id and the key of the colony's owner\n"
+        "  colonies colony add --name dev --colonyid ID"
+    )

@@ -1,0 +1,98 @@
+"""The options of the commands that run a server, and the database settings that they give."""
+
+from __future__ import annotations
+
+import argparse
+import math
+import os
+from contextlib import suppress
+
+from velocity.py.cli.common.arguments import Parser, one_of
+from velocity.py.cli.common.options import DEFAULT_MODE, add_data_dir, add_json, add_tls, tls_of
+from velocity.py.cli.common.settings import Settings
+from velocity.py.cli.serving.node import add_node, apply_node_flags
+from velocity.py.config.settings import IN_MEMORY, Config
+from velocity.py.config.tls import TLSConfig
+from velocity.py.records.enums import StorageMode
+from velocity.py.shared.owner import SOCKET
+
+SLOW_QUERY = 0.1  # seconds
+
+
+def add_server_options(parser: Parser) -> None:
+    add_data_dir(
+        parser,
+        "data directory, created if absent "
+        "(default: data_dir in --config, else $VELOCITY_DATA_DIR)",
+    )
+    parser.add_argument(
+        "--listen",
+        metavar="ADDRESS",
+        action="append",
+        help=f"listen on HOST:PORT or unix:PATH; repeatable (default: unix:DIR/{SOCKET})",
+    )
+    parser.add_argument(
+        "--config", metavar="FILE", help="read settings from a TOML file; flags override them"
+    )
+    modes = [mode.value for mode in StorageMode]
+    parser.add_argument(
+        "--storage-mode",
+        metavar="MODE",
+        help=f"storage mode: {', '.join(modes)} (default: from --config, else {DEFAULT_MODE})",
+        **one_of(modes),
+    )
+    parser.add_argument(
+        "--slow-query",
+        metavar="SECONDS",
+        type=_seconds,
+        help=f"log queries at least this slow (default: from --config, else {SLOW_QUERY})",
+    )
+    add_json(parser, "output the ready message as one JSON object")
+    tls = parser.add_argument_group("TLS")
+    add_tls(
+        tls,
+        "CA certificate used to verify clients and other nodes",
+        "server certificate",
+        "private key of the server certificate",
+    )
+    tls.add_argument(
+        "--insecure",
+        action="store_true",
+        help="allow non-loopback addresses without TLS, that is, without encryption or "
+        "authentication",
+    )
+    web = parser.add_argument_group("web UI")
+    web.add_argument(
+        "--http", metavar="HOST:PORT", help="serve the web UI, health checks and metrics"
+    )
+    web.add_argument(
+        "--http-token", metavar="FILE", help="require the bearer token in this file for --http"
+    )
+    add_node(parser)
+
+
+def _seconds(text: str) -> float:
+    with suppress(ValueError):
+        if 0 <= (seconds := float(text)) < math.inf:
+            return seconds
+    raise argparse.ArgumentTypeError(f"must be a non-negative number, got {text!r:.80}")
+
+
+def server_config(options: argparse.Namespace, settings: Settings) -> Config:
+    settings.add_flag("slow_query", options.slow_query, "--slow-query")
+    apply_node_flags(options, server_tls(options), settings)
+    return settings.config(storage_mode=_default_mode(settings), slow_query=SLOW_QUERY)
+
+
+def _default_mode(settings: Settings) -> str:
+    """Return the default mode, unless a setting that was given requires another."""
+    in_memory = settings.get("data_dir") == IN_MEMORY and not os.path.lexists(IN_MEMORY)
+    if in_memory or settings.get("evict"):
+        return StorageMode.MEMORY_ONLY.value
+    return StorageMode.MEMORY_FIRST.value if settings.get("max_memory") else DEFAULT_MODE
+
+
+def server_tls(options: argparse.Namespace) -> TLSConfig | None:
+    if options.http and options.tls_ca is None and options.tls_cert and options.tls_key:
+        return None  # HTTPS for the web UI only, which requires no client certificates
+    return tls_of(options)
