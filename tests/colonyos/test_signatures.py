@@ -19,22 +19,23 @@ ADAPTER = {
 close(); initialize(); drop(); apply_retention_policy(retention_period: int)
 set_server_id(old_server_id, new_server_id); get_server_id() -> str
 change_colony_id(colony_name, old_colony_id, new_colony_id)
-change_user_id(colony_name, old_user_id, new_user_id)
-change_executor_id(colony_name, old_executor_id, new_executor_id)
+change_user_id(colony_name, old_user_id, new_user_id, *, unique_id=False)
+change_executor_id(colony_name, old_executor_id, new_executor_id, *, unique_id=False)
 """,
     "users, colonies, locations, executors, functions": """
-add_user(user); get_users_by_colony_name(colony_name) -> list[User]
+add_user(user, *, unique_id=False); get_users_by_colony_name(colony_name) -> list[User]
 get_user_by_id(colony_name, user_id) -> User | None
 get_user_by_name(colony_name, name) -> User | None; remove_user_by_id(colony_name, user_id)
 remove_user_by_name(colony_name, name); remove_users_by_colony_name(colony_name)
 add_colony(colony); get_colonies() -> list[Colony]; get_colony_by_id(id) -> Colony | None
 get_colony_by_name(name) -> Colony | None; count_colonies() -> int
-rename_colony(colony_name, new_colony_name); remove_colony_by_name(colony_name)
+rename_colony(colony_name, new_colony_name); remove_colony_by_name(colony_name, *, blueprints=False)
 add_location(location); get_locations_by_colony_name(colony_name) -> list[Location]
 get_location_by_id(location_id) -> Location | None
 get_location_by_name(colony_name, name) -> Location | None; remove_location_by_id(location_id)
 remove_location_by_name(colony_name, name); remove_locations_by_colony_name(colony_name)
-add_executor(executor); set_allocations(colony_name, executor_name, allocations)
+add_executor(executor, *, replace=False, unique_id=False)
+set_allocations(colony_name, executor_name, allocations)
 get_executors() -> list[Executor]; get_executor_by_id(executor_id, *, colony_name=None) -> Executor | None
 get_executors_by_colony_name(colony_name) -> list[Executor]
 get_executor_by_name(colony_name, executor_name) -> Executor | None
@@ -73,8 +74,8 @@ remove_all_attributes_by_target_id(target_id); remove_all_attributes()
     "processes": """
 add_process(process); get_processes() -> list[Process]
 get_process_by_id(process_id) -> Process | None
-find_processes_by_colony_name(colony_name, seconds, state) -> list[Process]
-find_processes_by_executor_id(colony_name, executor_id, seconds, state) -> list[Process]
+find_processes_by_colony_name(colony_name, seconds, state, *, count=None) -> list[Process]
+find_processes_by_executor_id(colony_name, executor_id, seconds, state, *, count=None) -> list[Process]
 find_waiting_processes(colony_name, executor_type, label, initiator, count) -> list[Process]
 find_running_processes(colony_name, executor_type, label, initiator, count) -> list[Process]
 find_successful_processes(colony_name, executor_type, label, initiator, count) -> list[Process]
@@ -90,12 +91,12 @@ select_and_assign(colony_name, executor_id, executor_name, executor_type, execut
     processes_per_node=127, count=1) -> Process | None
 assign(executor_id, process); unassign(process); reset_process(process)
 mark_successful(process_id) -> tuple[float, float]; mark_failed(process_id, errs)
-mark_cancelled(process_id); set_input(process_id, input)
+mark_cancelled(process_id, *, strict=False); set_input(process_id, input)
 set_output(process_id, output, *, executor_id=None)
 set_errors(process_id, errs); set_process_state(process_id, state)
 set_parents(process_id, parents); set_children(process_id, children)
 set_wait_for_parents(process_id, waiting_for_parent); set_exec_deadline(process, exec_deadline)
-set_wait_deadline(process, wait_deadline); remove_process_by_id(process_id)
+set_wait_deadline(process, wait_deadline); remove_process_by_id(process_id, *, strict=False)
 remove_all_processes(); remove_all_processes_by_colony_name(colony_name)
 remove_all_waiting_processes_by_colony_name(colony_name)
 remove_all_running_processes_by_colony_name(colony_name)
@@ -121,7 +122,7 @@ find_running_process_graphs(colony_name, count) -> list[ProcessGraph]
 find_successful_process_graphs(colony_name, count) -> list[ProcessGraph]
 find_failed_process_graphs(colony_name, count) -> list[ProcessGraph]
 find_cancelled_process_graphs(colony_name, count) -> list[ProcessGraph]
-remove_process_graph_by_id(process_graph_id)
+remove_process_graph_by_id(process_graph_id, *, strict=False)
 remove_all_process_graphs_by_colony_name(colony_name)
 remove_all_waiting_process_graphs_by_colony_name(colony_name)
 remove_all_running_process_graphs_by_colony_name(colony_name)
@@ -233,6 +234,9 @@ add_workflow(colony_name, workflowspec, initiatorid="", initiatorname="", *, inp
 close_successful(process_id, output=None, *, statistics=False, executor_id=None)
     -> tuple[float, float]
 close_failed(process_id, errs, *, executor_id=None)
+approve_executor_by_name(colony_name, executor_name); reject_executor_by_name(colony_name, executor_name)
+write_heartbeats(waiting=()); check_workflow(colony_name, workflowspec)
+remove_stale_executors(seconds, now=None, *, keep_busy=False) -> list[Executor]
 add_child(process_graph_id, parent_process_id, child_process_id, process, executor_id, insert=False)
     -> Process
 draw_process_graph(process_graph_id) -> ProcessGraph | None

@@ -22,6 +22,7 @@ from velocity.py.colonyos.content.snapshots import Snapshots
 from velocity.py.colonyos.identity.colonies import Colonies
 from velocity.py.colonyos.identity.executors import Executors
 from velocity.py.colonyos.identity.functions import Functions
+from velocity.py.colonyos.identity.liveness import Liveness
 from velocity.py.colonyos.identity.locations import Locations
 from velocity.py.colonyos.identity.users import Users
 from velocity.py.colonyos.processes.attributes import Attributes
@@ -45,6 +46,7 @@ class ColonyOSAdapter(
     Colonies,
     Locations,
     Executors,
+    Liveness,
     Functions,
     Attributes,
     Generators,
@@ -89,6 +91,8 @@ class ColonyOSAdapter(
             leaves open.
         consistency: Consistency levels by collection name, to override the defaults. A level
             applies only when its collection is created.
+        defer_heartbeats: If True, `assign_process` keeps heartbeats in memory until you call
+            `write_heartbeats`. By default it writes each executor's at most once per second.
 
     Raises:
         ConfigError: If `consistency` contains an unknown collection or level.
@@ -100,5 +104,6 @@ class ColonyOSAdapter(
         config: Config | VelocityDB,
         *,
         consistency: Mapping[str, Consistency | str] | None = None,
+        defer_heartbeats: bool = False,
     ) -> None:
-        super().__init__(config, consistency=consistency)
+        super().__init__(config, consistency=consistency, defer_heartbeats=defer_heartbeats)

@@ -116,13 +116,12 @@ class Colonies(Store):
             {"name": colony_name, "colonyid": old_colony_id}, {"colonyid": new_colony_id}
         )
 
-    def remove_colony_by_name(self, colony_name: str) -> None:
+    def remove_colony_by_name(self, colony_name: str, *, blueprints: bool = False) -> None:
         """Remove a colony and its data.
 
         This removes its users, executors, functions, locations, processes, attributes, graphs,
-        generators and their arguments, crons, logs, files and snapshots. Blueprints, their
-        definitions and their history remain. Data that is added concurrently may remain, as if it
-        had been added afterwards.
+        generators and their arguments, crons, logs, files and snapshots. Data that is added
+        concurrently may remain, as if it had been added afterwards.
 
         On a database without the capability `long_batches`, such as MongoDB, the removal is not
         atomic. The colony's own record is removed last, so repeat the call after an error or a
@@ -130,6 +129,8 @@ class Colonies(Store):
 
         Args:
             colony_name: The colony's name.
+            blueprints: If True, also remove the blueprints, their history and the definitions in
+                the namespace of that name.
 
         Raises:
             NotFoundError: If the colony does not exist.
@@ -139,13 +140,13 @@ class Colonies(Store):
         data = self._data
         check_text(colony_name, "colony_name")
         if data.db.capabilities.long_batches:
-            self._atomically(lambda step: _remove_all(step, colony_name))
+            self._atomically(lambda step: _remove_all(step, colony_name, blueprints))
             return
         if data.colonies.find_one({"name": colony_name}) is None:
             raise _missing(colony_name)
         with finishing(f"Colony {colony_name!r} may be partly removed. Repeat the call"):
             _remove_data_in_pieces(data.db, colony_name)
-            self._atomically(lambda step: _remove_record(step, colony_name))
+            self._atomically(lambda step: _remove_record(step, colony_name, blueprints))
 
 
 def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
@@ -156,8 +157,8 @@ def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
     return new_id(), fields
 
 
-def _remove_all(step: Step, colony_name: str) -> None:
-    _remove_record(step, colony_name)
+def _remove_all(step: Step, colony_name: str, blueprints: bool) -> None:
+    _remove_record(step, colony_name, blueprints)
     for name in _ACTORS + _RECORDS:
         step.remove(name, {"colonyname": colony_name})
     remove_generators_of(step, colony_name)
@@ -165,12 +166,16 @@ def _remove_all(step: Step, colony_name: str) -> None:
     step.remove("attributes", {"targetcolonyname": colony_name})
 
 
-def _remove_record(step: Step, colony_name: str) -> None:
+def _remove_record(step: Step, colony_name: str, blueprints: bool) -> None:
     found = step.find_committed("colonies", {"name": colony_name})
     if not found:
         raise _missing(colony_name)
     step.delete("colonies", found[0].id)
     set_paused(step, colony_name, False)
+    if blueprints:
+        step.remove("blueprintdefinitions", {"namespace": colony_name})
+        for id in step.remove("blueprints", {"namespace": colony_name}):
+            step.remove("blueprinthistory", {"blueprintid": id})
 
 
 def _remove_data_in_pieces(db: VelocityDB, colony_name: str) -> None:

@@ -6,11 +6,15 @@ to all that have it.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.errors import DuplicateKeyError, UniqueError
+from velocity.py.colonyos.identity.unique_ids import change_id, take_id
 from velocity.py.colonyos.storage.store import (
     Data,
+    Step,
     Store,
     check_text,
     check_texts,
@@ -25,19 +29,33 @@ from velocity.py.values.ids import new_id
 class Users(Store):
     """Users of colonies, which need not exist."""
 
-    def add_user(self, user: User) -> None:
+    def add_user(self, user: User, *, unique_id: bool = False) -> None:
         """Add a user.
 
         Args:
             user: The user. An empty `userid` is replaced with a new id.
+            unique_id: If True, no other user of the colony may have the id.
 
         Raises:
-            DuplicateKeyError: If the name already exists in the colony.
+            DuplicateKeyError: If the name or, with `unique_id`, the id already exists in the
+                colony.
         """
         data = self._data
         id, fields = user_document(data, user)
         what = f"user {user.name!r} of colony {user.colonyname!r}"
-        insert_once(data.users, id, fields, what)
+
+        def step(run: Step) -> None:
+            take_id(run, "user", fields["userid"], {"colonyname": user.colonyname})
+            run.insert("users", id, fields)
+
+        if unique_id:
+            check_texts(colonyname=user.colonyname, userid=fields["userid"])
+            try:
+                self._atomically(step)
+            except UniqueError:
+                raise DuplicateKeyError(f"{what} already exists") from None
+        else:
+            insert_once(data.users, id, fields, what)
         user.userid = fields["userid"]
 
     def get_users(self) -> list[User]:
@@ -82,16 +100,28 @@ class Users(Store):
         """Return the number of users in all colonies."""
         return len(self._data.users)
 
-    def change_user_id(self, colony_name: str, old_user_id: str, new_user_id: str) -> None:
+    def change_user_id(
+        self, colony_name: str, old_user_id: str, new_user_id: str, *, unique_id: bool = False
+    ) -> None:
         """Change the id of every user in the colony that has the old id.
 
         Args:
             colony_name: The colony's name.
             old_user_id: The current id.
             new_user_id: The new id.
+            unique_id: If True, only the oldest such user is changed, and no other user of the
+                colony may have the new id.
+
+        Raises:
+            NotFoundError: With `unique_id`, if no user has the old id.
+            DuplicateKeyError: With `unique_id`, if another user has the new id.
         """
         data = self._data
         check_texts(colony_name=colony_name, old_user_id=old_user_id, new_user_id=new_user_id)
+        if unique_id:
+            among = {"colonyname": colony_name}
+            self._atomically(partial(change_id, "user", among, old_user_id, new_user_id))
+            return
         data.users.update_where(
             {"userid": old_user_id, "colonyname": colony_name}, {"userid": new_user_id}
         )

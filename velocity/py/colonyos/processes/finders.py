@@ -48,7 +48,7 @@ class ProcessFinders(Store):
         return None if document is None else process_of(data, document)
 
     def find_processes_by_colony_name(
-        self, colony_name: str, seconds: int, state: int
+        self, colony_name: str, seconds: int, state: int, *, count: int | None = None
     ) -> list[Process]:
         """Return a colony's recently submitted processes in a state, oldest first.
 
@@ -56,14 +56,20 @@ class ProcessFinders(Store):
             colony_name: The colony's name.
             seconds: The maximum time since submission.
             state: The state to match.
+            count: The maximum number of results. None means no limit.
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        filter = {"colonyname": colony_name, **_since(seconds, state)}
-        return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"]))
+        return _oldest(data, {"colonyname": colony_name, **_since(seconds, state)}, count)
 
     def find_processes_by_executor_id(
-        self, colony_name: str, executor_id: str, seconds: int, state: int
+        self,
+        colony_name: str,
+        executor_id: str,
+        seconds: int,
+        state: int,
+        *,
+        count: int | None = None,
     ) -> list[Process]:
         """Like `find_processes_by_colony_name`, for the processes assigned to one executor.
 
@@ -72,6 +78,7 @@ class ProcessFinders(Store):
             executor_id: The executor's id.
             seconds: The maximum time since submission.
             state: The state to match.
+            count: The maximum number of results. None means no limit.
         """
         data = self._data
         check_texts(colony_name=colony_name, executor_id=executor_id)
@@ -80,7 +87,7 @@ class ProcessFinders(Store):
             "colonyname": colony_name,
             **_since(seconds, state),
         }
-        return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"]))
+        return _oldest(data, filter, count)
 
     def find_waiting_processes(
         self, colony_name: str, executor_type: str, label: str, initiator: str, count: int
@@ -219,6 +226,11 @@ def _find_in_state(
         return []
     group_by = () if type or label or initiator else ("executortype",)
     return processes_of(data, _merged(data, filter, group_by, order_of(state), limit))
+
+
+def _oldest(data: Data, filter: dict[str, Any], count: int | None) -> list[Process]:
+    limit = None if count is None else checked_limit(count)
+    return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"], limit))
 
 
 def _since(seconds: int, state: int) -> dict[str, Any]:

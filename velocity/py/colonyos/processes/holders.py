@@ -1,4 +1,4 @@
-"""Checks that an executor is still running a process, for the write that depends on it."""
+"""Checks of who controls a process, an executor or a graph, for the write that depends on it."""
 
 from __future__ import annotations
 
@@ -31,6 +31,15 @@ def check_holder(
     if state != RUNNING:
         name = dict(enumerate(STATE_NAMES)).get(state, state)  # set_process_state accepts any
         raise ProcessStateError(f"process {process.id!r} must be RUNNING, got {name}")
+
+
+def check_outside_graphs(process: Document, action: str) -> None:
+    """Raise ProcessStateError if the process belongs to a graph."""
+    if process["processgraphid"]:
+        raise ProcessStateError(
+            f"cannot {action} process {process.id!r}: it is part of a workflow. "
+            f"{action.capitalize()} process graph {process['processgraphid']!r} instead"
+        )
 
 
 def held(process: Document | None, process_id: str, executor_id: str) -> Document:

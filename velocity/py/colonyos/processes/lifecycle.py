@@ -14,7 +14,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
-from velocity.py.colonyos.processes.holders import check_holder
+from velocity.py.colonyos.processes.holders import check_holder, check_outside_graphs
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Store, check_text, checked, document_by_id, now
 from velocity.py.colonyos.types.process import Process
@@ -129,23 +129,28 @@ class ProcessLifecycle(Store):
         )
         require_found(found, process_id)
 
-    def mark_cancelled(self, process_id: str) -> None:
+    def mark_cancelled(self, process_id: str, *, strict: bool = False) -> None:
         """Set a process to `CANCELLED` and its `endtime` to now, without resolving its graph.
 
         Args:
             process_id: The process's id.
+            strict: If True, the process must not be in a graph.
 
         Raises:
             NotFoundError: If the process does not exist.
-            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`.
+            ProcessStateError: If it is `SUCCESS`, `FAILED` or `CANCELLED`, or with `strict`, in a
+                graph.
         """
         data = self._data
         check_text(process_id, "process_id")
         moment, number = now(), data.sequence.next()
-        found = apply_transition(
-            data, process_id, lambda stored: transitions.cancelled(stored, moment, number)
-        )
-        require_found(found, process_id)
+
+        def changes(stored: Document) -> dict[str, Any]:
+            if strict:
+                check_outside_graphs(stored, "cancel")
+            return transitions.cancelled(stored, moment, number)
+
+        require_found(apply_transition(data, process_id, changes), process_id)
 
     def set_process_state(self, process_id: str, state: int) -> None:
         """Set the state of the process and its attributes, without checks. No time is changed.

@@ -14,7 +14,6 @@ from typing import Any
 from velocity._core.document import object_of
 from velocity._core.engine import PreparedClaim, QueryBase
 from velocity._core.errors import DuplicateKeyError
-from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -38,31 +37,14 @@ from velocity.py.colonyos.storage.store import (
     now,
 )
 from velocity.py.colonyos.types.process import Process
-from velocity.py.config.settings import Config
-from velocity.py.records.enums import Consistency
 from velocity.py.records.operation import BatchOperation
 
-CLAIMS_MAX = 1024  # prepared claims in the cache
+CLAIMS_MAX = 8192  # prepared claims in the cache
 SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # the defaults of select_and_assign
 
 
 class ProcessQueue(Store):
     """Processes that wait for executors."""
-
-    def __init__(
-        self,
-        config: Config | VelocityDB,
-        *,
-        consistency: Mapping[str, Consistency | str] | None = None,
-    ) -> None:
-        super().__init__(config, consistency=consistency)
-        # By executor and request, because executors repeat their requests.
-        self._claims: dict[tuple[Any, ...], Claim] = {}
-
-    def initialize(self) -> None:
-        """Create any missing collections and indexes. The constructor already does this."""
-        super().initialize()
-        self._claims.clear()  # they may belong to a collection that was dropped
 
     def add_process(self, process: Process) -> None:
         """Submit a process in its current state, usually `WAITING`.
@@ -213,6 +195,7 @@ class ProcessQueue(Store):
         """
         data = self._open or self._data  # _data raises if the adapter is closed
         claim = self._claim_for(
+            data,
             executor_id,
             colony_name,
             executor_type,
@@ -235,6 +218,7 @@ class ProcessQueue(Store):
 
     def _claim_for(
         self,
+        data: Data,
         executor_id: str,
         colony_name: str,
         executor_type: str,
@@ -258,7 +242,7 @@ class ProcessQueue(Store):
         if sizes != SIZES_MAX:
             key += (*sizes, *map(type, sizes))  # 1, 1.0 and True are equal as dict keys
         try:
-            claim = self._claims.get(key)
+            claim: Claim | None = data.claims.get(key)
         except TypeError:  # an unhashable argument, which is rejected below
             claim = None
         if claim is not None:
@@ -275,9 +259,9 @@ class ProcessQueue(Store):
             listless=general,  # used while no process specifies executors
             only=only,
         )
-        if len(self._claims) >= CLAIMS_MAX:
-            self._claims.clear()
-        self._claims[key] = claim
+        if len(data.claims) >= CLAIMS_MAX:
+            data.claims.clear()
+        data.claims[key] = claim
         return claim
 
     def _prepare_claim(self, *values: Any, **settings: Any) -> Claim:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.attributes import remove_attributes_of
+from velocity.py.colonyos.processes.holders import check_outside_graphs
 from velocity.py.colonyos.storage.store import Step, Store, check_text, check_texts, checked
 
 _OUTSIDE_GRAPHS = {"processgraphid": ""}
@@ -16,13 +19,31 @@ _IN_GRAPHS = {"processgraphid": {"$gt": ""}}
 class ProcessRemoval(Store):
     """Removal of processes. Removing a process that does not exist is not an error."""
 
-    def remove_process_by_id(self, process_id: str) -> None:
-        """Remove a process and its attributes, even if it is in a graph.
+    def remove_process_by_id(self, process_id: str, *, strict: bool = False) -> None:
+        """Remove a process and its attributes.
 
         Args:
             process_id: The process's id.
+            strict: If True, the process must exist, and be neither `RUNNING` nor in a graph.
+
+        Raises:
+            NotFoundError: With `strict`, if the process does not exist.
+            ProcessStateError: With `strict`, if it is `RUNNING` or in a graph.
         """
-        self._remove_processes({"_id": process_id}, process_id=process_id)
+        _ = self._data
+        check_text(process_id, "process_id")
+
+        def step(run: Step) -> None:
+            if strict:
+                process = run.get("processes", process_id)
+                if process is None:
+                    raise NotFoundError(f"process {process_id!r} does not exist")
+                check_outside_graphs(process, "remove")
+                if process["state"] == RUNNING:
+                    raise ProcessStateError(f"cannot remove running process {process_id!r}")
+            remove_processes(run, {"_id": process_id})
+
+        self._atomically(step)
 
     def remove_all_processes(self) -> None:
         """Remove all processes and their attributes. Graphs remain."""

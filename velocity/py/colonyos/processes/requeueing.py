@@ -11,12 +11,13 @@ from velocity.py.colonyos.constants import RUNNING, WAITING, ZERO_TIME
 from velocity.py.colonyos.storage.store import Data, Step
 
 
-def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
-    """Requeue the matching running processes at their original positions.
+def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> int:
+    """Requeue the matching running processes at their original positions, and count them.
 
     They keep prioritytime, retries and deadlines. Their attributes become PENDING.
     """
-    for process in step.find_committed("processes", {**filter, "state": RUNNING}):
+    found = step.find_committed("processes", {**filter, "state": RUNNING})
+    for process in found:
         waiting = {
             "state": WAITING,
             "isassigned": False,
@@ -29,6 +30,7 @@ def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
             "statesequence": data.sequence.next(),
         }
         step.update("processes", process.id, waiting)
+    return len(found)
 
 
 def exec_deadline(process: Mapping[str, Any] | Document) -> datetime:

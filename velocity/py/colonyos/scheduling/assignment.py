@@ -6,13 +6,11 @@ process in a graph requires a transaction, because the graph changes too.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError
-from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import APPROVED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
@@ -23,14 +21,13 @@ from velocity.py.colonyos.processes.candidates import (
 from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
+from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
-from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of
+from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
 from velocity.py.colonyos.storage.store import Data, Step, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import parents_output, resolve_graph
-from velocity.py.config.settings import Config
-from velocity.py.records.enums import Consistency
 
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
 
@@ -46,20 +43,6 @@ class CachedExecutor(NamedTuple):
 
 class Assignment(ProcessQueue):
     """Claims that also update the process's graph."""
-
-    def __init__(
-        self,
-        config: Config | VelocityDB,
-        *,
-        consistency: Mapping[str, Consistency | str] | None = None,
-    ) -> None:
-        super().__init__(config, consistency=consistency)
-        self._executors: dict[tuple[Any, ...], CachedExecutor] = {}  # by request
-
-    def initialize(self) -> None:
-        """Create any missing collections and indexes. The constructor already does this."""
-        super().initialize()
-        self._executors.clear()
 
     def assign_process(
         self,
@@ -98,7 +81,7 @@ class Assignment(ProcessQueue):
         if not cpu is memory is storage is RESOURCE_MAX:
             key += (cpu, memory, storage, type(cpu), type(memory), type(storage))
         try:
-            cached = self._executors.get(key)
+            cached: CachedExecutor | None = data.claimants.get(key)
         except TypeError:  # an unhashable argument, which is rejected below
             cached = None
         if cached is not None:
@@ -115,6 +98,11 @@ class Assignment(ProcessQueue):
             document = self._atomically(partial(_assign, data, key, (cpu, memory, storage)))
         else:
             cached.heartbeat.record(data, document)
+            if approved and document is not None and was_removed(data, cached.heartbeat.executor):
+                # The removal may have looked for its processes before this claim.
+                own = {"_id": document.id, "statesequence": document["statesequence"]}
+                self._atomically(lambda step: requeue(step, data, own))
+                return None
         return None if document is None else process_of(data, document)
 
     def _cache_executor(
@@ -126,6 +114,7 @@ class Assignment(ProcessQueue):
         check_text(executor_id, "executor_id")
         executor = _executor(data, colony_name, executor_id, checked(approved, bool, "approved"))
         claim = self._claim_for(
+            data,
             executor["executorid"],
             colony_name,
             executor["executortype"],
@@ -134,10 +123,10 @@ class Assignment(ProcessQueue):
             (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX),
             OUTSIDE_OF_GRAPHS,
         )
-        if len(self._executors) >= CLAIMS_MAX:
-            self._executors.clear()
+        if len(data.claimants) >= CLAIMS_MAX:
+            data.claimants.clear()
         cached = CachedExecutor(executor.id, executor.version, claim, heartbeat_of(data, executor))
-        self._executors[key] = cached
+        data.claimants[key] = cached
         return cached
 
 

@@ -2,7 +2,8 @@
 
 Every claim is a heartbeat, and writing it would cost as much as the claim. The time is therefore
 held in memory and written at most once per second. Getters return the exact time; after a restart
-it is accurate to a second.
+it is accurate to a second. An adapter that defers heartbeats only notes which executors have one
+to write, for write_heartbeats.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
 from velocity._core.errors import VelocityError
+from velocity.py.colonyos.constants import UNREGISTERED
 
 if TYPE_CHECKING:
     from velocity.py.colonyos.storage.store import Data
@@ -46,6 +48,9 @@ class Heartbeat:
         self.moment = moment = time_ns()
         if moment - self.written >= WRITE_INTERVAL:
             self.written = moment
+            if data.unwritten is not None:
+                data.unwritten.add((self.executor["colonyname"], self.executor["executorid"]))
+                return
             with suppress(VelocityError):
                 data.executors.update(self.executor.id, {"lastheardfromtime": self.time()})
 
@@ -61,10 +66,11 @@ class Heartbeat:
 def heartbeat_of(data: Data, executor: Document) -> Heartbeat:
     """Return the executor's heartbeat, creating it if necessary."""
     heartbeat = data.heartbeats.get(executor.id)
-    if heartbeat is None or not _is_same_executor(heartbeat, executor):
+    if heartbeat is None or not _is_same_executor(heartbeat.executor, executor):
         if len(data.heartbeats) >= HEARTBEATS_MAX:
             data.heartbeats.clear()
         heartbeat = data.heartbeats[executor.id] = Heartbeat(executor)
+    heartbeat.executor = executor  # its id may have changed
     return heartbeat
 
 
@@ -72,11 +78,25 @@ def last_heartbeat(data: Data, executor: Document) -> datetime:
     """Return the time of the executor's last request."""
     last: datetime = executor["lastheardfromtime"]
     heartbeat = data.heartbeats.get(executor.id)
-    if heartbeat is None or not _is_same_executor(heartbeat, executor):
+    if (
+        heartbeat is None
+        or not heartbeat.moment
+        or not _is_same_executor(heartbeat.executor, executor)
+    ):
         return last
     return max(last, heartbeat.time())
 
 
-def _is_same_executor(heartbeat: Heartbeat, executor: Document) -> bool:
+def was_removed(data: Data, executor: Document) -> bool:
+    """Return True if the executor was removed or replaced after its document was read."""
+    stored = data.executors.get(executor.id)
+    if stored is None:
+        return True
+    return stored.version != executor.version and (
+        stored["state"] == UNREGISTERED or not _is_same_executor(executor, stored)
+    )
+
+
+def _is_same_executor(earlier: Document, executor: Document) -> bool:
     """Return False if another executor has since reused the name and the document."""
-    return bool(heartbeat.executor["commissiontime"] == executor["commissiontime"])
+    return bool(earlier["commissiontime"] == executor["commissiontime"])

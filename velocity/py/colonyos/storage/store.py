@@ -70,16 +70,21 @@ class Data:
     blueprinthistory: Collection
     security: Collection
 
-    def __init__(self, db: VelocityDB) -> None:
+    def __init__(self, db: VelocityDB, defer_heartbeats: bool) -> None:
         self.db = db
         self.open_collections()
         self.sequence = sequence_of(db, self.security)
         self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
+        # The colony names and executor ids of deferred heartbeats. None if they are not deferred.
+        self.unwritten: set[tuple[str, str]] | None = set() if defer_heartbeats else None
 
     def open_collections(self) -> None:
         """Get the current handle of each collection."""
         for name in LAYOUTS:
             setattr(self, name, self.db.collection(name))
+        # Prepared claims belong to a handle. They are cached because executors repeat requests.
+        self.claims: dict[tuple[Any, ...], Any] = {}
+        self.claimants: dict[tuple[Any, ...], Any] = {}
         # Empty only if there are no attributes. Outside this process's engine, the length of a
         # collection costs more than the query that it would save.
         in_engine = isinstance(self.db._handle("attributes"), QueryBase)
@@ -143,6 +148,7 @@ class Store:
         config: Config | VelocityDB,
         *,
         consistency: Mapping[str, Consistency | str] | None = None,
+        defer_heartbeats: bool = False,
     ) -> None:
         """Open the database if necessary, and create the missing collections and indexes."""
         self._levels = _levels(consistency)
@@ -152,7 +158,7 @@ class Store:
         self._on_node = is_node(self._db)
         try:
             self._make_collections()
-            self._open = Data(self._db)
+            self._open = Data(self._db, defer_heartbeats)
         except BaseException:
             if self._owned:
                 self._db.close()

@@ -19,6 +19,7 @@ from velocity.py.colonyos.constants import (
     WAITING,
     ZERO_TIME,
 )
+from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.documents import texts
 from velocity.py.colonyos.processes.finders import checked_limit
 from velocity.py.colonyos.processes.removal import remove_processes
@@ -169,16 +170,30 @@ class ProcessGraphs(Store):
         """Return the `RUNNING` graphs of all colonies, newest first."""
         return _graphs_of_all(self._data, RUNNING)
 
-    def remove_process_graph_by_id(self, process_graph_id: str) -> None:
+    def remove_process_graph_by_id(self, process_graph_id: str, *, strict: bool = False) -> None:
         """Remove a graph, its processes and their attributes.
 
         Args:
             process_graph_id: The graph's id.
+            strict: If True, the graph must exist and not be `RUNNING`.
+
+        Raises:
+            NotFoundError: With `strict`, if the graph does not exist.
+            ProcessStateError: With `strict`, if it is `RUNNING`.
         """
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
-        if document_by_id(self._data.processgraphs, process_graph_id) is not None:
-            self._atomically(lambda step: _remove(step, [process_graph_id]))
+
+        def step(run: Step) -> None:
+            graph = run.get("processgraphs", process_graph_id)
+            if strict and graph is None:
+                raise NotFoundError(f"process graph {process_graph_id!r} does not exist")
+            if strict and graph["state"] == RUNNING:
+                raise ProcessStateError(f"cannot remove running process graph {process_graph_id!r}")
+            if graph is not None:
+                _remove(run, [process_graph_id])
+
+        self._atomically(step)
 
     def remove_all_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's graphs and all their processes.

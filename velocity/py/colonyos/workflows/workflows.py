@@ -85,6 +85,22 @@ class Workflows(Store):
             )
         )
 
+    def check_workflow(self, colony_name: str, workflowspec: WorkflowSpec) -> None:
+        """Check that `add_workflow` would accept a workflow, without submitting it.
+
+        Args:
+            colony_name: The colony's name.
+            workflowspec: The workflow.
+
+        Raises:
+            SchemaError: As for `add_workflow`.
+        """
+        data = self._data
+        check_text(colony_name, "colony_name")
+        with self._begin() as step:
+            new_workflow(step, data, colony_name, workflowspec, "", "", None, now())
+            step.rollback()
+
     def close_successful(
         self,
         process_id: str,

@@ -1,0 +1,116 @@
+"""Writes deferred heartbeats, and removes the executors whose heartbeats have stopped."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from functools import partial
+
+from velocity._core.document import Document
+from velocity.py.colonyos.constants import RUNNING, UNREGISTERED, ZERO_TIME
+from velocity.py.colonyos.identity.executors import (
+    REGISTERED,
+    executor_of,
+    requeue_late_claims,
+    unregister,
+)
+from velocity.py.colonyos.processes.transitions import after
+from velocity.py.colonyos.serialization.json_time import utc
+from velocity.py.colonyos.storage.heartbeats import last_heartbeat
+from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked_count
+from velocity.py.colonyos.storage.store import now as clock
+from velocity.py.colonyos.types.identity import Executor
+
+
+class Liveness(Store):
+    """Heartbeats of executors."""
+
+    def write_heartbeats(self, waiting: Iterable[tuple[str, str]] = ()) -> None:
+        """Set `lastheardfromtime` to now for many executors in a single write.
+
+        These are the executors in `waiting` and, with `defer_heartbeats`, those that have called
+        `assign_process` since the previous call. If there are none, nothing is written.
+
+        Args:
+            waiting: The colony name and id of each executor that is known to be alive, such as one
+                with an open request. Unknown executors are ignored.
+        """
+        data = self._data
+        alive = set()
+        for colony_name, executor_id in waiting:
+            check_texts(colony_name=colony_name, executor_id=executor_id)
+            alive.add((colony_name, executor_id))
+        unwritten = set() if data.unwritten is None else data.unwritten
+        deferred = unwritten.copy()
+        unwritten -= deferred
+        try:
+            _write(data, alive | deferred)
+        except BaseException:
+            unwritten |= deferred
+            raise
+
+    def remove_stale_executors(
+        self, seconds: int, now: datetime | None = None, *, keep_busy: bool = False
+    ) -> list[Executor]:
+        """Remove the executors whose last heartbeat is too old, as `remove_executor_by_name` does.
+
+        An executor that has never had a heartbeat is kept. Each removal is a separate transaction
+        that checks the time again. Heartbeats that another adapter has not yet written are not
+        seen. After downtime, wait `seconds` before the first call, because no executor could send
+        a heartbeat during it.
+
+        Args:
+            seconds: The maximum age of the last heartbeat.
+            now: A timezone-aware datetime. Defaults to the current time.
+            keep_busy: If True, keep an executor while it runs a process with a positive
+                `maxexectime`. If the executor has died, that process times out.
+
+        Returns:
+            The executors that this call removed.
+
+        Raises:
+            QueryError: If `seconds` is negative.
+        """
+        data = self._data
+        moment = clock() if now is None else utc(now, "now")
+        oldest = after(moment, -checked_count(seconds, "seconds"))
+        silent = {**REGISTERED, "lastheardfromtime": {"$gt": ZERO_TIME, "$lt": oldest}}
+
+        def remove(id: str, step: Step) -> Document | None:
+            stored: Document | None = step.get("executors", id)
+            if stored is None or not _is_stale(data, stored, oldest, keep_busy):
+                step.rollback()
+                return None
+            unregister(step, data, stored)
+            return stored
+
+        removed = []
+        for found in data.executors.find(silent, "sequence"):
+            stored = self._atomically(partial(remove, found.id))
+            if stored is not None:
+                self._atomically(partial(requeue_late_claims, data, stored))
+                removed.append(executor_of(data, stored))
+                removed[-1].state = UNREGISTERED
+        return removed
+
+
+def _write(data: Data, executors: set[tuple[str, str]]) -> None:
+    ids: dict[str, list[str]] = {}
+    for colony_name, executor_id in executors:
+        ids.setdefault(colony_name, []).append(executor_id)
+    if ids:
+        each = [{"colonyname": name, "executorid": {"$in": its}} for name, its in ids.items()]
+        heard = {"$max": {"lastheardfromtime": clock()}}
+        data.executors.update_where({**REGISTERED, "$or": each}, heard)
+
+
+def _is_stale(data: Data, executor: Document, oldest: datetime, keep_busy: bool) -> bool:
+    if executor["state"] == UNREGISTERED or not ZERO_TIME < last_heartbeat(data, executor) < oldest:
+        return False
+    limited = {
+        "state": RUNNING,
+        "colonyname": executor["colonyname"],
+        "assignedexecutorid": executor["executorid"],
+        "maxexectime": {"$gt": 0},
+    }
+    return not keep_busy or data.processes.find_one(limited) is None
