@@ -246,6 +246,12 @@ cancel_process_graph(process_graph_id); handle_timeouts(now=None) -> int
 time_out_processes(now=None) -> list[Process]
 pack_generator(generator_id, arg); run_generators(now=None) -> list[ProcessGraph]
 run_crons(now=None) -> list[ProcessGraph]; run_cron(cron_id, now=None) -> ProcessGraph | None
+validate_blueprint(blueprint)
+submit_blueprint(blueprint, initiatorid="", initiatorname="") -> Blueprint
+revise_blueprint(blueprint, initiatorid="", initiatorname="", *, force=False) -> Blueprint
+reconcile_blueprint(namespace, name, initiatorid="", initiatorname="", *, force=False) -> Process
+retire_blueprint(namespace, name, initiatorid="", initiatorname="")
+retire_blueprint_definition(namespace, name) -> bool
 """
 
 TYPES = """

@@ -15,6 +15,7 @@ from velocity.py.colonyos.automation.generators import Generators
 from velocity.py.colonyos.blueprints.blueprints import Blueprints
 from velocity.py.colonyos.blueprints.definitions import BlueprintDefinitions
 from velocity.py.colonyos.blueprints.history import BlueprintHistories
+from velocity.py.colonyos.blueprints.steps import BlueprintSteps
 from velocity.py.colonyos.content.file_labels import FileLabels
 from velocity.py.colonyos.content.files import Files
 from velocity.py.colonyos.content.logs import Logs
@@ -61,6 +62,7 @@ class ColonyOSAdapter(
     Blueprints,
     BlueprintDefinitions,
     BlueprintHistories,
+    BlueprintSteps,
     Retention,
     ProcessFinders,
     ProcessLifecycle,

@@ -64,7 +64,7 @@ class Blueprints(Store):
         id = blueprint.blueprintid
         check_text(id, "blueprintid")
         try:
-            data.blueprints.update_where({"_id": id}, _fields(blueprint))
+            data.blueprints.update_where({"_id": id}, blueprint_fields(blueprint))
         except UniqueError:
             raise DuplicateKeyError(f"{_named(blueprint)} already exists") from None
 
@@ -88,7 +88,7 @@ class Blueprints(Store):
             id: The blueprint's id.
         """
         found = by_id(self._data.blueprints, id)
-        return None if found is None else _blueprint(found)
+        return None if found is None else blueprint_of(found)
 
     def get_blueprint_by_name(self, namespace: str, name: str) -> Blueprint | None:
         """Return the blueprint with this name in the namespace, or None.
@@ -98,7 +98,7 @@ class Blueprints(Store):
             name: The blueprint's name.
         """
         found = first_where(self._data.blueprints, {"namespace": namespace, "name": name})
-        return None if found is None else _blueprint(found)
+        return None if found is None else blueprint_of(found)
 
     def get_blueprints(self) -> list[Blueprint]:
         """Return all blueprints, sorted by namespace, then name."""
@@ -186,15 +186,15 @@ def blueprint_document(data: Data, blueprint: Blueprint) -> tuple[str, dict[str,
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(blueprint, Blueprint, "blueprint")
     id = id_or_new(blueprint.blueprintid, "blueprint.blueprintid")
-    fields = {**_fields(blueprint), "sequence": data.sequence.next()}
+    fields = {**blueprint_fields(blueprint), "sequence": data.sequence.next()}
     return id, fields
 
 
 def _blueprints(data: Data, order: list[str], **wanted: str) -> list[Blueprint]:
-    return [_blueprint(each) for each in all_where(data.blueprints, wanted, order)]
+    return [blueprint_of(each) for each in all_where(data.blueprints, wanted, order)]
 
 
-def _fields(blueprint: Blueprint) -> dict[str, Any]:
+def blueprint_fields(blueprint: Blueprint) -> dict[str, Any]:
     metadata = checked(blueprint.metadata, BlueprintMetadata, "blueprint.metadata")
     check_text(metadata.locationname, "locationname")
     return {
@@ -211,7 +211,7 @@ def _status(status: dict[str, Any]) -> str:
     return write_json(checked(status, dict, "status"), "status")
 
 
-def _blueprint(document: Document) -> Blueprint:
+def blueprint_of(document: Document) -> Blueprint:
     blueprint = Blueprint.from_json(document["blueprint"])
     blueprint.blueprintid = document.id
     blueprint.status = read_json(document["status"], "status")

@@ -145,6 +145,12 @@ def definition_document(data: Data, sd: BlueprintDefinition) -> tuple[str, dict[
     return id, fields
 
 
+def definition_of_kind(data: Data, namespace: str, kind: str) -> BlueprintDefinition | None:
+    """Return the namespace's first definition of this kind by name, or None."""
+    found = all_where(data.blueprintdefinitions, {"namespace": namespace, "kind": kind}, "name", 1)
+    return _definition(found[0]) if found else None
+
+
 def _definitions(data: Data, **filter: str) -> list[BlueprintDefinition]:
     return [_definition(each) for each in all_where(data.blueprintdefinitions, filter, _ORDER)]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import json.encoder
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import Any
 
 from velocity._core.errors import SchemaError
@@ -123,6 +123,15 @@ def read_json(text: Any, what: str) -> Any:
         return _DECODER.decode(text)
     except (TypeError, ValueError, RecursionError) as error:
         raise SchemaError(f"invalid JSON for {what}: {error}") from error
+
+
+def comparable(value: Any) -> Hashable:
+    """Return a key that is equal for equal JSON values: 1 equals 1.0, but not true."""
+    if isinstance(value, dict):
+        return frozenset((key, comparable(each)) for key, each in value.items())
+    if isinstance(value, (list, tuple)):
+        return tuple(map(comparable, value))
+    return (bool, value) if isinstance(value, bool) else value
 
 
 def copy_json(value: Any, where: str) -> Any:

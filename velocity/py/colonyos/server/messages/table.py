@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from velocity.py.colonyos.server.messages import (
     attributes,
+    blueprints,
     colonies,
     crons,
     executors,
@@ -21,6 +22,7 @@ from velocity.py.colonyos.server.messages import (
 
 MESSAGE_TYPES = {
     **attributes.messages,
+    **blueprints.messages,
     **colonies.messages,
     **crons.messages,
     **executors.messages,
