@@ -19,6 +19,8 @@ from support.waiting import DEADLINE, eventually, join  # noqa: E402
 from velocity import Config, UnavailableError, restore  # noqa: E402
 from velocity.py.cluster.node.request_scope import RequestScope  # noqa: E402
 from velocity.py.colonyos import (  # noqa: E402
+    Blueprint,
+    BlueprintDefinition,
     Colony,
     ColonyOSAdapter,
     Conditions,
@@ -123,3 +125,14 @@ def test_request_that_loses_the_majority_after_its_write(tmp_path):
         queued.arrived -= 2 * DEADLINE
         with pytest.raises(UnavailableError, match="had no effect"):
             queued.run(jobs.get, "first")
+
+
+def test_step_writes_to_strong_and_eventual_collections(tmp_path):
+    metadata = {"name": "lamp", "colonyname": COLONY}
+    definition = {"metadata": metadata, "spec": {"names": {"kind": "Lamp"}}}
+    with Cluster(tmp_path, count=1, timeout=DEADLINE) as cluster:
+        adapter = ColonyOSAdapter(cluster.nodes["n1"])
+        adapter.add_blueprint_definition(BlueprintDefinition.from_json(json.dumps(definition)))
+        blueprint = Blueprint.from_json(json.dumps({"kind": "Lamp", "metadata": metadata}))
+        id = adapter.submit_blueprint(blueprint, "id", "name").blueprintid
+        assert len(adapter.get_blueprint_history(id, 0)) == 1
