@@ -9,7 +9,7 @@ from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPConnection
 
-from bench.colonyos.client import Client, Identity
+from bench.colonyos.client import Client, ErrorReply, Identity
 from support.waiting import DEADLINE, join
 from velocity.colonyos import Colony, Executor, User
 from velocity.py.colonyos.server.application import serving
@@ -84,6 +84,15 @@ class Site:
         if approved:
             self.adapter.approve_executor(executor)
         return identity
+
+
+def status_of(site: Site, identity: Identity, type: str, /, **fields) -> int:
+    """Send a message, and return the status of its reply."""
+    try:
+        site.call(identity, type, **fields)
+    except ErrorReply as error:
+        return error.status
+    return 200
 
 
 @contextmanager

@@ -7,12 +7,9 @@ from typing import Any, TypeVar
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.serialization.json_object import J
-from velocity.py.colonyos.serialization.json_values import read_json
-from velocity.py.colonyos.storage.store import check_text
+from velocity.py.colonyos.server.protocol.decoding import decode_object
 
 T = TypeVar("T")
-
-NESTING_MAX = 100  # levels of arrays and objects
 
 
 class Fields:
@@ -22,15 +19,10 @@ class Fields:
         self.values = values
 
     def text(self, name: str) -> str:
-        value = self._typed(name, str)
-        check_text(value, name)
-        return value
+        return self._typed(name, str)
 
     def integer(self, name: str) -> int:
-        value = self._typed(name, int)
-        if not -(2**63) <= value < 2**63:
-            raise SchemaError(f"{name} must fit in 64 bits")
-        return value
+        return self._typed(name, int)
 
     def flag(self, name: str) -> bool:
         return self._typed(name, bool)
@@ -58,21 +50,4 @@ class Fields:
 
 def read_fields(text: bytes, what: str) -> Fields:
     """Parse a JSON object. Raises SchemaError."""
-    values = read_json(text, what)
-    if type(values) is not dict:
-        wrong(what, dict, values)
-    if text.count(b"[") + text.count(b"{") > NESTING_MAX and _is_too_deep(values):
-        raise SchemaError(f"{what} must not be nested more than {NESTING_MAX} levels deep")
-    return Fields(values)
-
-
-def _is_too_deep(values: dict[str, Any]) -> bool:
-    level: list[Any] = [values]
-    for _ in range(NESTING_MAX):
-        level = [
-            child
-            for parent in level
-            for child in (parent.values() if type(parent) is dict else parent)
-            if type(child) in (dict, list)
-        ]
-    return bool(level)
+    return Fields(decode_object(text, what))

@@ -1,0 +1,73 @@
+"""Decodes the JSON that clients send into values that every other client can read back."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from typing import Any
+
+from velocity._core.errors import SchemaError
+from velocity.py.colonyos.serialization.json_kinds import wrong
+
+NESTING_MAX = 100  # levels of arrays and objects
+
+# An escaped backslash, a surrogate pair or a lone surrogate.
+_ESCAPE = re.compile(r"\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f][0-9a-f]{2}))", re.IGNORECASE)
+
+
+def _real(text: str) -> float:
+    number = float(text)
+    if not math.isfinite(number):
+        raise ValueError(f"{text:.40} is not a finite 64-bit number")
+    return number
+
+
+def _integer(text: str) -> int | float:
+    if len(text) <= 20 and -(2**63) <= (number := int(text)) < 2**63:
+        return number
+    return _real(text)
+
+
+_DECODER = json.JSONDecoder(parse_constant=_real, parse_float=_real, parse_int=_integer)
+
+
+def without_lone_surrogates(text: str) -> str:
+    """Replace the escapes of lone surrogates in JSON text with U+FFFD, as Go does."""
+    if "\\ud" not in text and "\\uD" not in text:
+        return text
+    return _ESCAPE.sub(lambda escape: r"\ufffd" if escape[1] else escape[0], text)
+
+
+def decode_object(data: bytes, what: str) -> dict[str, Any]:
+    """Decode a JSON object. Raises SchemaError.
+
+    As in Go, an integer beyond 64 bits becomes a float, so only free-form fields accept it.
+    """
+    try:
+        values = _DECODER.decode(without_lone_surrogates(data.decode()))
+    except ValueError as error:
+        raise SchemaError(f"invalid JSON for {what}: {error}") from None
+    except RecursionError:
+        raise _too_deep(what) from None
+    if type(values) is not dict:
+        wrong(what, dict, values)
+    if data.count(b"[") + data.count(b"{") > NESTING_MAX and _is_too_deep(values):
+        raise _too_deep(what)
+    return values
+
+
+def _too_deep(what: str) -> SchemaError:
+    return SchemaError(f"{what} must not be nested more than {NESTING_MAX} levels deep")
+
+
+def _is_too_deep(values: dict[str, Any]) -> bool:
+    level: list[Any] = [values]
+    for _ in range(NESTING_MAX):
+        level = [
+            child
+            for parent in level
+            for child in (parent.values() if type(parent) is dict else parent)
+            if type(child) in (dict, list)
+        ]
+    return bool(level)
