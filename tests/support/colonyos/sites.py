@@ -2,42 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
-import threading
 from collections.abc import Iterator
-from concurrent.futures import Future
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from http.client import HTTPConnection
 
 from bench.colonyos.client import Client, ErrorReply, Identity
-from support.waiting import DEADLINE, join
+from support.waiting import DEADLINE
 from velocity.colonyos import Colony, Executor, User
 from velocity.py.colonyos.server.application import serving
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.colonyos.server.thread import in_thread
 
 COLONY, TYPE = "dev", "worker"
 
 
-@contextmanager
-def server_thread(adapter, **settings) -> Iterator[int]:
-    """Serve an adapter, and yield the port."""
-    port, stop = Future(), Future()
-
-    async def serve():
-        try:
-            async with serving(adapter, ServerSettings(port=0, **settings)) as number:
-                port.set_result(number)
-                await asyncio.wrap_future(stop)
-        except Exception as error:
-            port.set_exception(error)
-
-    thread = threading.Thread(target=lambda: asyncio.run(serve()))
-    thread.start()
-    try:
-        yield port.result(DEADLINE)
-    finally:
-        stop.set_result(None)
-        join(thread)
+def server_thread(adapter, **settings) -> AbstractContextManager[int]:
+    """Serve an adapter, and yield the port. A timer runs only if its period is given."""
+    periods = {f"{name}_period": 1e6 for name in ("timeout", "cron", "generator", "cleanup")}
+    return in_thread(serving(adapter, ServerSettings(port=0, **periods | settings)))
 
 
 def connect(port: int) -> Client:

@@ -18,9 +18,11 @@ from velocity.py.cli.web.certificate import Certificate
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.application import serving
 from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.server_key import KEY_FILE, establish_server_id
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
+from velocity.py.colonyos.storage.collections import SITE_LEVELS
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
 from velocity.py.wire.addresses import Address, host_and_port
@@ -46,7 +48,10 @@ def run_server(options: argparse.Namespace) -> int:
             warn(options, f"COLONIES_SERVER_ID has no effect: the stored server id is {server_id}")
         if files:
             service.db._backend.admin.monitor_certificate(files[0])
-        with in_thread(serving(adapter, settings, listener)) as port:
+        metrics = ServerMetrics(adapter)
+        if service.page:
+            service.page.add_metrics(metrics)
+        with in_thread(serving(adapter, settings, listener, metrics)) as port:
             if is_key_new:
                 _print_first_steps(service, settings, port, key)
             url = f"http{'s' if tls else ''}://{host_and_port((settings.host, port))}"
@@ -94,7 +99,7 @@ def _open_site(
     is_reported = False
     while not service.signals.shutdown.is_set() and not service.has_ended:
         try:
-            adapter = ColonyOSAdapter(service.db)
+            adapter = ColonyOSAdapter(service.db, consistency=SITE_LEVELS, defer_heartbeats=True)
             return adapter, *establish_server_id(adapter, directory, proposed_id)
         except UnavailableError as error:
             if not is_reported:

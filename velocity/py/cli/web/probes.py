@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import json
 
-from velocity._core.errors import DatabaseClosedError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.web.routes import JSON, Response
-from velocity.py.monitoring.status import Monitoring
+from velocity.py.monitoring.probes import failure_reason
 
 LIVE, READY = PROBES = "/livez", "/readyz"
 
@@ -22,12 +21,4 @@ def probe(db: VelocityDB | None, path: str, stopping: bool) -> Response:
 def _reason(db: VelocityDB | None, path: str, stopping: bool) -> str | None:
     if db is None or stopping:
         return None if path == LIVE else "stopping" if stopping else "starting"
-    admin = db._backend.admin
-    if not isinstance(admin, Monitoring):  # another process may own the files
-        return None
-    try:
-        if admin.needs_restart():
-            return "failed"
-        return None if path == LIVE else admin.unready_reason()
-    except DatabaseClosedError:
-        return _reason(db, path, stopping=True)
+    return failure_reason(db._backend.admin, path == READY)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any, NamedTuple
 
@@ -74,11 +74,19 @@ def _cluster(db: VelocityDB, parameters: Parameters, permissions: Permissions) -
 
 def _metrics(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
     collector = db.metrics()
-    from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+    from prometheus_client import CONTENT_TYPE_LATEST
+
+    return Response(200, CONTENT_TYPE_LATEST, exposition([collector]))
+
+
+def exposition(collectors: Sequence[Any]) -> bytes:
+    """Return metrics in the text format of Prometheus."""
+    from prometheus_client import CollectorRegistry, generate_latest
 
     registry = CollectorRegistry()
-    registry.register(collector)
-    return Response(200, CONTENT_TYPE_LATEST, generate_latest(registry))
+    for collector in collectors:
+        registry.register(collector)
+    return generate_latest(registry)
 
 
 def _collections(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:

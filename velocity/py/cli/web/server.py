@@ -24,7 +24,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.web.certificate import Certificate
 from velocity.py.cli.web.connections import Connections
 from velocity.py.cli.web.probes import PROBES, probe
-from velocity.py.cli.web.routes import ROUTES, Response, error_response, respond
+from velocity.py.cli.web.routes import ROUTES, Response, error_response, exposition, respond
 from velocity.py.config.access import Role
 from velocity.py.config.settings import Config
 from velocity.py.runtime.aliases import ALIASES
@@ -98,6 +98,10 @@ class PageServer:
             db._backend.admin.monitor_certificate(self._certificate_path)
         self._server.db = db
 
+    def add_metrics(self, collector: Any) -> None:
+        """Add a Prometheus collector to those of the database."""
+        self._server.collectors.append(collector)
+
     def report_stopping(self) -> None:
         """Fail the readiness probe from now on."""
         self._server.stopping = True
@@ -126,6 +130,7 @@ class _Server(ThreadingHTTPServer):
         self.config, self.token, self.certificate = config, token, certificate
         self.db: VelocityDB | None = None
         self.stopping = False
+        self.collectors: list[Any] = []
         self.requires_token = token is not None or config.access is not None
         self.host = address.host
         self.address_family = address.family
@@ -195,7 +200,10 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(503, "the database is not open yet")
         try:
             values = dict(parse_qsl(url.query, keep_blank_values=True))
-            return respond(self.server.db, url.path, values, permissions)
+            response = respond(self.server.db, url.path, values, permissions)
+            if url.path == "/metrics" and response.status == 200:
+                return response._replace(body=response.body + exposition(self.server.collectors))
+            return response
         except VelocityError as error:
             return error_response(503, str(error))
 

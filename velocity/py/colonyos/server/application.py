@@ -1,4 +1,4 @@
-"""The HTTP server."""
+"""Assembles a ColonyOS server, and shuts it down."""
 
 from __future__ import annotations
 
@@ -6,42 +6,39 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
-from aiohttp import web
-
 from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.server.connections import Connections
 from velocity.py.colonyos.server.context import open_context
-from velocity.py.colonyos.server.dispatch import answer
 from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.metrics import ServerMetrics
+from velocity.py.colonyos.server.routes import Routes
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.colonyos.server.timers import running_timers
 
 
 @asynccontextmanager
 async def serving(
-    adapter: ColonyOSAdapter, settings: ServerSettings, listener: Listener | None = None
+    adapter: ColonyOSAdapter,
+    settings: ServerSettings,
+    listener: Listener | None = None,
+    metrics: ServerMetrics | None = None,
 ) -> AsyncIterator[int]:
-    """Serve requests while the block runs. Yields the port."""
-    listener = listener or Listener(settings.host, settings.port)
-    settings = replace(settings, port=listener.port)
-    async with open_context(adapter, settings) as context:
-
-        async def api(request: web.Request) -> web.Response:
-            def is_connected() -> bool:
-                return request.transport is not None and not request.transport.is_closing()
-
-            reply = await answer(context, await request.read(), is_connected)
-            return web.Response(
-                status=reply.status, body=reply.body, content_type="application/json"
+    """Serve requests while the block runs, then finish those in flight. Yields the port."""
+    metrics = metrics or ServerMetrics(adapter)
+    with listener or Listener(settings.host, settings.port) as bound:
+        settings = replace(settings, port=bound.port)
+        async with open_context(adapter, settings) as context, running_timers(context, metrics):
+            connections = Connections(bound, settings, Routes(context, metrics).handle)
+            metrics.add_gauge("connections", "Number of open connections.", connections.__len__)
+            metrics.add_gauge(
+                "pending_calls",
+                "Number of calls that run in a worker thread or wait for one.",
+                lambda: context.workers.pending,
             )
-
-        application = web.Application()
-        application.router.add_post("/api", api)
-        runner = web.AppRunner(application, access_log=None, handler_cancellation=True)
-        await runner.setup()
-        try:
-            await web.SockSite(
-                runner, listener, ssl_context=listener.tls and listener.tls()
-            ).start()
-            yield runner.addresses[0][1]
-        finally:
-            context.stop_waiting()
-            await runner.cleanup()
+            connections.start()
+            try:
+                yield bound.port
+            finally:
+                connections.stop_accepting()
+                context.stop_waiting()
+                await connections.close()

@@ -10,7 +10,13 @@ from typing import Any
 from velocity.py.colonyos.server.access import MessageType, Request, Role
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
-from velocity.py.colonyos.server.protocol.envelope import Reply, failure, read_envelope, success
+from velocity.py.colonyos.server.protocol.envelope import (
+    Envelope,
+    Reply,
+    failure,
+    read_envelope,
+    success,
+)
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.server.protocol.signatures import recover_id
 
@@ -18,16 +24,22 @@ from velocity.py.colonyos.server.protocol.signatures import recover_id
 async def answer(context: Context, body: bytes, is_connected: Callable[[], bool]) -> Reply:
     """Return the reply to a request. Every error becomes an error reply."""
 
+    known_type = ""
+
     def begin() -> tuple[str, Any]:
-        kind, request = _authenticate(context, body, is_connected, is_subscription=False)
+        nonlocal known_type
+        envelope = read_envelope(body)
+        known_type = envelope.type if envelope.type in MESSAGE_TYPES else ""
+        kind, request = _authenticate(context, envelope, is_connected, is_subscription=False)
         result = kind.handle(request)
         return kind.reply_type, result if iscoroutine(result) else success(kind.reply_type, result)
 
     try:
         reply_type, result = await context.workers.run(begin)
-        return result if isinstance(result, Reply) else success(reply_type, await result)
+        reply = result if isinstance(result, Reply) else success(reply_type, await result)
     except Exception as error:
-        return failure(error)
+        reply = failure(error)
+    return Reply(reply.status, reply.body, known_type)
 
 
 async def subscribe(
@@ -36,7 +48,8 @@ async def subscribe(
     """Yield the frames of a subscription. An error becomes the last frame."""
 
     def begin() -> tuple[str, AsyncGenerator[Any, None]]:
-        kind, request = _authenticate(context, body, is_connected, is_subscription=True)
+        envelope = read_envelope(body)
+        kind, request = _authenticate(context, envelope, is_connected, is_subscription=True)
         return kind.reply_type, kind.handle(request)
 
     try:
@@ -49,9 +62,8 @@ async def subscribe(
 
 
 def _authenticate(
-    context: Context, body: bytes, is_connected: Callable[[], bool], is_subscription: bool
+    context: Context, envelope: Envelope, is_connected: Callable[[], bool], is_subscription: bool
 ) -> tuple[MessageType[Any], Request]:
-    envelope = read_envelope(body)
     kind = MESSAGE_TYPES.get(envelope.type)
     if kind is None:
         raise access_denied(f"unknown payloadtype {envelope.type!r:.80}")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from ssl import SSLContext
 
 from velocity._core.errors import StorageError
 from velocity.py.wire.addresses import host_and_port
+from velocity.py.wire.tcp import configure_tcp
 
 
 class Listener(socket.socket):
@@ -17,11 +19,24 @@ class Listener(socket.socket):
         """`tls` returns the context for a new connection. Raises StorageError."""
         super().__init__(socket.AF_INET6 if ":" in host else socket.AF_INET)
         self.tls = tls
-        self.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
+        self._address = host_and_port((host, port))
+        with self._closed_on_error():
+            self.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            configure_tcp(self)  # accepted connections inherit its options
             self.bind((host, port))
+        self.port: int = self.getsockname()[1]
+
+    def start(self, backlog: int) -> None:
+        """Raises StorageError if another server has begun to listen on the port meanwhile."""
+        with self._closed_on_error():
+            self.listen(backlog)
+        self.setblocking(False)
+
+    @contextmanager
+    def _closed_on_error(self) -> Iterator[None]:
+        try:
+            yield
         except OSError as error:
             self.close()
-            text = f"cannot listen on {host_and_port((host, port))}: {error.strerror}"
+            text = f"cannot listen on {self._address}: {error.strerror}"
             raise StorageError(error.errno, text) from None
-        self.port: int = self.getsockname()[1]

@@ -18,7 +18,14 @@ class ServerSettings:
     cron_period: float = 1.0
     generator_period: float = 1.0
     cleanup_period: float = 60.0  # of stale executors and of retention
-    stale_executor_age: float = 600.0
+    stale_executor_age: int = 600
     retention: int | None = None  # the age at which logs and successful work are removed
     allow_reregistration: bool = False
     verbose: bool = False
+    request_max: int = 20 << 20  # bytes; a channel entry of 10 MiB is encoded in base64 twice
+    bodies_max: int = 256 << 20  # bytes of all requests in flight
+    connections_max: int = 16_384
+    pending_max: int = 4096  # calls that run in a worker thread or wait for one
+    request_timeout: float = 30.0  # for a first request to arrive, and for a pause in a body
+    idle_timeout: float = 300.0  # longer than clients and proxies keep an idle connection
+    shutdown_timeout: float = 20.0  # for the requests in flight

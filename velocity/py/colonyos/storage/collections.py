@@ -72,6 +72,9 @@ RUNS_FOR_A_TIME = {"state": 1, "execdeadlineset": False, "maxexectime": {"$gt": 
 # Running processes with a stored deadline, which are rare.
 RUNS_TO_A_DEADLINE = {"state": 1, "execdeadline": {"$gt": ZERO_TIME}}
 
+# The levels of a served site. Its clients may use any node, and expect to read their own writes.
+SITE_LEVELS = {"logs": Consistency.STRONG, "blueprinthistory": Consistency.STRONG}
+
 LAYOUTS: dict[str, Layout] = {
     "colonies": Layout(
         "Colonies",

@@ -34,6 +34,7 @@ class Envelope(NamedTuple):
 class Reply(NamedTuple):
     status: HTTPStatus
     body: bytes
+    request_type: str = ""  # only if it is a known one
 
 
 def read_envelope(body: bytes) -> Envelope:
