@@ -93,10 +93,10 @@ Handler = Callable[[Request, T], Any]
 
 @dataclass(frozen=True)
 class MessageType(Generic[T]):
-    """A handler is one of three kinds.
+    """A handler is one of two kinds.
 
-    A plain function runs in a worker thread and returns the reply. A coroutine function runs on the
-    event loop, so it can wait. An asynchronous generator yields the frames of a subscription.
+    A plain function runs in a worker thread and returns the reply, or a type of waiting/results.py.
+    An asynchronous generator runs on the event loop and yields the frames of a subscription.
     """
 
     role: Role

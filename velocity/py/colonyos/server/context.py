@@ -3,27 +3,43 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from contextlib import asynccontextmanager, closing
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.scheduling.pauses import PAUSED
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.colonyos.server.waiting.assigner import Assigner
+from velocity.py.colonyos.server.waiting.feed import Feed
+from velocity.py.colonyos.server.waiting.returns import Returns
+from velocity.py.colonyos.server.waiting.waits import Waits
 from velocity.py.colonyos.server.workers import Workers
 
 
-@dataclass(frozen=True)
 class Context:
-    adapter: ColonyOSAdapter
-    settings: ServerSettings
-    workers: Workers
+    def __init__(
+        self, adapter: ColonyOSAdapter, settings: ServerSettings, workers: Workers, returns: Returns
+    ) -> None:
+        self.adapter, self.settings, self.workers = adapter, settings, workers
+        processes = Feed(lambda: adapter.db["processes"].watch())
+        pauses = Feed(lambda: adapter.db["security"].watch({"_id": PAUSED}))
+        self.feeds = (processes, pauses)
+        self.long_polls = Waits("waiting executors", settings.long_polls_max)
+        self.assigner = Assigner(adapter, workers, returns, processes, pauses, self.long_polls)
 
     def stop_waiting(self) -> None:
         """End all long polls and subscriptions, and reject new ones. Shutdown begins with this."""
+        self.long_polls.stop()
 
 
 @asynccontextmanager
 async def open_context(
     adapter: ColonyOSAdapter, settings: ServerSettings
 ) -> AsyncIterator[Context]:
-    with Workers() as workers:
-        yield Context(adapter, settings, workers)
+    # The workers finish first, because a claim that is still running may have to be undone.
+    with closing(Returns(adapter)) as returns, Workers() as workers:
+        context = Context(adapter, settings, workers, returns)
+        try:
+            yield context
+        finally:
+            for feed in context.feeds:
+                await feed.close()

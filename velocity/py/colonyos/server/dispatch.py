@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from inspect import isasyncgenfunction, iscoroutine
+from functools import partial
+from inspect import isasyncgenfunction
 from typing import Any
 
 from velocity.py.colonyos.server.access import MessageType, Request, Role
@@ -19,6 +20,7 @@ from velocity.py.colonyos.server.protocol.envelope import (
 )
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.server.protocol.signatures import recover_id
+from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_over
 
 
 async def answer(context: Context, body: bytes, is_connected: Callable[[], bool]) -> Reply:
@@ -26,17 +28,21 @@ async def answer(context: Context, body: bytes, is_connected: Callable[[], bool]
 
     known_type = ""
 
-    def begin() -> tuple[str, Any]:
+    def begin() -> Reply | Revocable | Later:
         nonlocal known_type
         envelope = read_envelope(body)
         known_type = envelope.type if envelope.type in MESSAGE_TYPES else ""
         kind, request = _authenticate(context, envelope, is_connected, is_subscription=False)
         result = kind.handle(request)
-        return kind.reply_type, result if iscoroutine(result) else success(kind.reply_type, result)
+        if isinstance(result, Later):
+            return Later(partial(_finish, kind.reply_type, result))
+        if isinstance(result, Revocable):
+            return Revocable(success(kind.reply_type, result.value), result.revoke)
+        return success(kind.reply_type, result)
 
     try:
-        reply_type, result = await context.workers.run(begin)
-        reply = result if isinstance(result, Reply) else success(reply_type, await result)
+        result = await hand_over(context.workers, begin, is_connected)
+        reply = result if isinstance(result, Reply) else await result.resume()
     except Exception as error:
         reply = failure(error)
     return Reply(reply.status, reply.body, known_type)
@@ -59,6 +65,10 @@ async def subscribe(
                 yield success(reply_type, result)
     except Exception as error:
         yield failure(error)
+
+
+async def _finish(reply_type: str, later: Later) -> Reply:
+    return success(reply_type, await later.resume())
 
 
 def _authenticate(

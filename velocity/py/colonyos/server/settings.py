@@ -29,3 +29,6 @@ class ServerSettings:
     request_timeout: float = 30.0  # for a first request to arrive, and for a pause in a body
     idle_timeout: float = 300.0  # longer than clients and proxies keep an idle connection
     shutdown_timeout: float = 20.0  # for the requests in flight
+    long_polls_max: int = 10_000
+    subscriptions_max: int = 4000
+    channel_bytes_max: int = 512 << 20

@@ -125,7 +125,9 @@ class _Timers:
         try:
             if await self._threads.run(failure_reason, self._adapter.db._backend.admin, True):
                 return
-            await self._threads.run(self._adapter.write_heartbeats, [])
+            await self._threads.run(
+                self._adapter.write_heartbeats, self._context.long_polls.callers()
+            )
             is_serving = True
         finally:
             self._uptime.confirm(time.time()) if is_serving else self._uptime.interrupt()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from velocity.py.colonyos.server.messages import (
+    assignments,
     attributes,
     blueprints,
     colonies,
@@ -21,6 +22,7 @@ from velocity.py.colonyos.server.messages import (
 )
 
 MESSAGE_TYPES = {
+    **assignments.messages,
     **attributes.messages,
     **blueprints.messages,
     **colonies.messages,
