@@ -231,7 +231,9 @@ def test_cron_survives_removal_that_overlaps_an_addition(defined, monkeypatch):
 
 
 def test_addition_fails_if_definition_is_removed_before_its_commit(defined, monkeypatch):
-    before_commit(monkeypatch, "_record", lambda: defined.retire_blueprint_definition("dev", "app"))
+    before_commit(
+        monkeypatch, "_announce", lambda: defined.retire_blueprint_definition("dev", "app")
+    )
     with pytest.raises(SchemaError, match="not found"):
         defined.submit_blueprint(blueprint())
     assert not any(contents(defined))
@@ -242,7 +244,7 @@ def test_addition_uses_location_and_cron_that_appear_before_its_commit(defined, 
         defined.add_location(Location(name="north", colonyname="dev", description="own"))
         defined.add_cron(Cron(colonyname="dev", name="reconcile-App-north", interval=5))
 
-    before_commit(monkeypatch, "_record", add_both)
+    before_commit(monkeypatch, "_announce", add_both)
     defined.submit_blueprint(blueprint(location="north"))
     assert [each.description for each in defined.get_locations_by_colony_name("dev")] == ["own"]
     assert [each.interval for each in defined.get_crons("dev")] == [5]

@@ -11,7 +11,13 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import TypeVar
 
-from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError, UniqueError
+from velocity._core.errors import (
+    ConsistencyError,
+    DuplicateKeyError,
+    NotFoundError,
+    SchemaError,
+    UniqueError,
+)
 from velocity.py.colonyos.blueprints.blueprints import (
     blueprint_document,
     blueprint_fields,
@@ -65,6 +71,8 @@ class BlueprintSteps(Store):
         definition has a handler, this submits a process that calls it, and adds the cron
         `reconcile-KIND` or `reconcile-KIND-LOCATION` if it does not exist.
 
+        On a cluster, the history is written afterwards unless its consistency is `strong`.
+
         Args:
             blueprint: The blueprint, which is not modified. Without an id, it gets a new one.
             initiatorid: The caller's id.
@@ -82,16 +90,17 @@ class BlueprintSteps(Store):
         new.blueprintid = id_or_new(new.blueprintid, "blueprint.blueprintid")
         namespace, name = new.metadata.colonyname, new.metadata.name
 
-        def step(run: Step) -> Blueprint:
+        def step(run: Step) -> BlueprintHistory:
             handler = _validate(data, new)
             if run.find_committed("blueprints", {"namespace": namespace, "name": name}):
                 raise DuplicateKeyError(f"{_named('blueprint', namespace, name)} already exists")
             run.insert("blueprints", *blueprint_document(data, new))
             _attach(data, run, new, handler, initiator)
-            _record(data, run, new, handler, initiator, "create")
-            return new
+            _announce(data, run, new, handler, initiator)
+            return BlueprintHistory.create(new, initiatorid, "create")
 
-        return self._in_turn(namespace, step)
+        self._with_history(namespace, step)
+        return new
 
     def revise_blueprint(
         self,
@@ -123,7 +132,7 @@ class BlueprintSteps(Store):
         data, new = self._data, _copy(blueprint)
         initiator = _initiator(initiatorid, initiatorname)
 
-        def step(run: Step) -> Blueprint:
+        def step(run: Step) -> BlueprintHistory | None:
             old = _existing(run, new.metadata.colonyname, new.metadata.name)
             handler = _validate(data, new)
             has_changed = bool(force) or comparable(new.spec) != comparable(old.spec)
@@ -133,11 +142,13 @@ class BlueprintSteps(Store):
             if cron_filter(new) != cron_filter(old):
                 _detach(data, run, old)
                 _attach(data, run, new, handler, initiator)
-            if has_changed:
-                _record(data, run, new, handler, initiator, "update")
-            return new
+            if not has_changed:
+                return None
+            _announce(data, run, new, handler, initiator)
+            return BlueprintHistory.create(new, initiatorid, "update")
 
-        return self._in_turn(new.metadata.colonyname, step)
+        self._with_history(new.metadata.colonyname, step)
+        return new
 
     def reconcile_blueprint(
         self,
@@ -229,6 +240,22 @@ class BlueprintSteps(Store):
 
         return self._in_turn(namespace, step)
 
+    def _with_history(
+        self, namespace: str, step: Callable[[Step], BlueprintHistory | None]
+    ) -> None:
+        """Run a step, and add the history entry that it returns."""
+        data = self._data
+
+        def recorded(run: Step) -> None:
+            if (entry := step(run)) is not None:
+                run.insert("blueprinthistory", *history_document(data, entry))
+
+        try:
+            self._in_turn(namespace, recorded)
+        except ConsistencyError:  # a cluster's eventual collection cannot be in a transaction
+            if (entry := self._in_turn(namespace, step)) is not None:
+                data.blueprinthistory.insert(*history_document(data, entry))
+
     def _in_turn(self, namespace: str, step: Callable[[Step], T]) -> T:
         check_texts(namespace=namespace)
         counter = f"blueprints-{sha256(namespace.encode()).hexdigest()}"
@@ -288,18 +315,10 @@ def _validate(data: Data, blueprint: Blueprint) -> HandlerSpec:
     return definition.spec.handler
 
 
-def _record(
-    data: Data,
-    step: Step,
-    blueprint: Blueprint,
-    handler: HandlerSpec,
-    initiator: Initiator,
-    change: str,
+def _announce(
+    data: Data, step: Step, blueprint: Blueprint, handler: HandlerSpec, initiator: Initiator
 ) -> None:
-    """Add a new generation to the history, and have it reconciled."""
-    entry = BlueprintHistory.create(blueprint, initiator[0], change)
-    # Unlike insert(), put() does not read, which a cluster forbids for an eventual collection.
-    step.put("blueprinthistory", *history_document(data, entry))
+    """Have a new generation reconciled."""
     if is_complete(handler):
         submit_call(data, step, blueprint, handler, initiator)
 
