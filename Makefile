@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo test test-all test-sharded conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -42,6 +42,10 @@ $(VENV)/.cluster: $(VENV)/.base
 
 $(VENV)/.mongodb: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[mongodb]")
+	@touch $@
+
+$(VENV)/.colonyos: $(VENV)/.base
+	@$(call quietly,$(INSTALL) ".[colonyos]" pycolonies)
 	@touch $@
 
 $(VENV)/.dev: $(VENV)/.test
@@ -76,6 +80,9 @@ cluster-demo: build $(VENV)/.cluster
 
 sharded-demo: build $(VENV)/.mongodb
 	@tools/with-mongodb.sh $(PY) -m examples.sharded $(ARGS)
+
+colonyos-demo: build $(VENV)/.colonyos
+	@$(PY) -m examples.colonyos_site
 
 # The tests that are not marked slow, each in half of its storage modes and cases.
 test: build $(VENV)/.test

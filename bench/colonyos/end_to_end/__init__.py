@@ -1,0 +1,1 @@
+"""ColonyOS servers measured through HTTP: `python -m bench.colonyos.end_to_end --help`."""

@@ -1,0 +1,61 @@
+"""A temporary colony on a server, and the three requests of a process's life."""
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+
+from bench.colonyos.client import Client, Identity
+from bench.colonyos.end_to_end.servers import Server
+from bench.harness.timing import WrongAnswerError
+
+TYPE = "bench"
+
+
+class Colony:
+    def __init__(self, server: Server, client: Client) -> None:
+        self.server, self.client = server, client
+        self.owner, self.user = Identity(), Identity()
+        self.name = f"bench-{self.owner.id[:12]}"
+        client.call(
+            server.owner, "addcolony", colony={"colonyid": self.owner.id, "name": self.name}
+        )
+        user = {"colonyname": self.name, "userid": self.user.id, "name": "bench"}
+        client.call(self.owner, "adduser", user=user)
+
+    def add_executor(self) -> Identity:
+        identity = Identity()
+        named = {"colonyname": self.name, "executorname": identity.id[:12]}
+        executor = {"executorid": identity.id, "executortype": TYPE, **named}
+        self.client.call(self.owner, "addexecutor", executor=executor)
+        self.client.call(self.owner, "approveexecutor", **named)
+        return identity
+
+    def submit_request(self, number: int) -> bytes:
+        conditions = {"colonyname": self.name, "executortype": TYPE}
+        spec = {"funcname": "square", "args": [number], "conditions": conditions}
+        return self.user.envelope("submitfuncspec", spec={**spec, "maxexectime": 600})
+
+    def assign_request(self, executor: Identity, timeout: int) -> bytes:
+        return executor.envelope("assignprocess", colonyname=self.name, timeout=timeout)
+
+    def close_request(self, executor: Identity, process: dict[str, Any]) -> bytes:
+        output = [process["spec"]["args"][0] ** 2]
+        return executor.envelope("closesuccessful", processid=process["processid"], out=output)
+
+    def check(self, successful: int) -> None:
+        """Raise WrongAnswerError unless that many processes have succeeded, and none is left."""
+        stats = self.client.call(self.user, "getcolonystats", colonyname=self.name)
+        found = [stats[f"{state}processes"] for state in ("waiting", "running", "successful")]
+        if found != [0, 0, successful]:
+            raise WrongAnswerError(f"expected {successful} successful processes only, got {stats}")
+
+
+@contextmanager
+def temporary_colony(server: Server) -> Iterator[Colony]:
+    with closing(server.connect()) as client:
+        colony = Colony(server, client)
+        try:
+            yield colony
+        finally:
+            client.close()  # it may have been idle for long; the next call reconnects
+            client.call(server.owner, "removecolony", colonyname=colony.name)

@@ -1,0 +1,61 @@
+"""The servers under test, and the CPU time that they use."""
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPSConnection
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from bench.colonyos.client import Client, Identity
+
+TIMEOUT = 300  # seconds
+
+
+@dataclass(frozen=True)
+class Server:
+    """*pids* are the processes of the server and of its database, if they run on this machine."""
+
+    url: str
+    owner: Identity
+    pids: tuple[int, ...]
+
+    def connect(self) -> Client:
+        url = urlsplit(self.url)
+        connection = HTTPSConnection if url.scheme == "https" else HTTPConnection
+        return Client(connection(url.netloc, timeout=TIMEOUT))
+
+    def cpu_seconds(self) -> float:
+        """Return the CPU time of the processes and their descendants, running or exited."""
+        ticks, children = {}, {}
+        for path in Path("/proc").glob("[0-9]*/stat"):
+            try:
+                fields = path.read_text().rpartition(")")[2].split()
+            except OSError:  # it has exited
+                continue
+            pid = int(path.parent.name)
+            ticks[pid] = sum(map(int, fields[11:15]))  # utime, stime, cutime, cstime
+            children.setdefault(int(fields[1]), []).append(pid)
+        family = list(self.pids)
+        for pid in family:
+            family += children.get(pid, [])
+        return sum(ticks[pid] for pid in set(family)) / os.sysconf("SC_CLK_TCK")
+
+
+@contextmanager
+def own_server(directory: Path) -> Iterator[Server]:
+    """Run `velocity colonyos serve` with an fsync before each reply."""
+    owner = Identity()
+    command = [sys.executable, "-m", "velocity", "colonyos", "serve", "-d", str(directory)]
+    command += ["--port", "0", "--sync-writes", "--json"]
+    environment = {k: v for k, v in os.environ.items() if not k.startswith("COLONIES_")}
+    environment["COLONIES_SERVER_ID"] = owner.id
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE) as process:
+        try:
+            yield Server(json.loads(process.stdout.readline())["url"], owner, (process.pid,))
+        finally:
+            process.terminate()

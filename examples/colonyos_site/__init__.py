@@ -1,0 +1,1 @@
+"""A ColonyOS site: `velocity colonyos serve`, an executor and a workflow, with pycolonies."""
