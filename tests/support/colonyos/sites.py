@@ -19,7 +19,8 @@ COLONY, TYPE = "dev", "worker"
 def server_thread(adapter, **settings) -> AbstractContextManager[int]:
     """Serve an adapter, and yield the port. A timer runs only if its period is given."""
     periods = {f"{name}_period": 1e6 for name in ("timeout", "cron", "generator", "cleanup")}
-    return in_thread(serving(adapter, ServerSettings(port=0, **periods | settings)))
+    patient = {"request_timeout": DEADLINE, "shutdown_timeout": DEADLINE}
+    return in_thread(serving(adapter, ServerSettings(port=0, **periods | patient | settings)))
 
 
 def connect(port: int) -> Client:

@@ -211,7 +211,8 @@ class Connections:
             self._drop(connection)
         if not self.is_stopping:
             self._loop.add_reader(self._listener, self._accept)
-        self._sweeper = self._loop.call_later(self._settings.request_timeout / 10, self._sweep)
+        period = min(self._settings.request_timeout, self._settings.idle_timeout) / 10
+        self._sweeper = self._loop.call_later(period, self._sweep)
 
     def _drop(self, connection: Connection) -> None:
         self.remove(connection)

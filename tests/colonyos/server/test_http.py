@@ -1,0 +1,297 @@
+"""The HTTP layer: paths, CORS, malformed requests, and the bounds on bodies and connections."""
+
+from __future__ import annotations
+
+import gzip
+import logging
+import random
+import selectors
+import socket
+import threading
+from base64 import b64encode
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPResponse
+
+import pytest
+
+from bench.colonyos.client import ErrorReply, Identity, result_of
+from support.colonyos.sites import COLONY, connect, open_site, server_thread, spec
+from support.waiting import DEADLINE, eventually, receive, repeat_until, wait_until_set
+from velocity import Config
+from velocity._core import engine
+from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.server.bodies import SMALL
+from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.colonyos.server.workers import THREADS
+
+VERSION = Identity().envelope("version")
+
+
+@pytest.fixture(autouse=True)
+def nothing_logs_an_error(caplog):
+    yield
+    records = caplog.get_records("call")
+    assert [each.getMessage() for each in records if each.levelno >= logging.ERROR] == []
+
+
+@pytest.fixture
+def dial():
+    """A function that connects to a port and sends bytes."""
+    with ExitStack() as stack:
+
+        def dial(port, data=b""):
+            peer = stack.enter_context(socket.create_connection(("127.0.0.1", port), DEADLINE))
+            peer.sendall(data)
+            return peer
+
+        yield dial
+
+
+def head(*headers, line="POST /api"):
+    return "\r\n".join([f"{line} HTTP/1.1", "Host: h", *headers, "", ""]).encode()
+
+
+def post(body, *headers):
+    return head(f"Content-Length: {len(body)}", *headers) + body
+
+
+def response_from(peer):
+    with closing(HTTPResponse(peer)) as response:
+        response.begin()
+        response.body = response.read()
+    return response
+
+
+def status_from(peer):
+    """Read a reply, which must have the form of the protocol."""
+    response = response_from(peer)
+    try:
+        result_of(response.body)
+    except ErrorReply as error:
+        assert error.status == response.status != 200
+    return response.status
+
+
+def wait_until_disconnected(peer):
+    with suppress(ConnectionError):
+        eventually(lambda: not receive(peer), every=0)
+
+
+def begin_upload(dial, port, size):
+    """Return a connection whose request the server has begun to handle."""
+    peer = dial(port, head(f"Content-Length: {size}", "Expect: 100-continue"))
+    assert receive(peer) == b"HTTP/1.1 100 Continue\r\n\r\n"
+    return peer
+
+
+@pytest.mark.parametrize(
+    ("request_", "status"),
+    [
+        (head(line="GET /"), 404),
+        (head(line="GET /api"), 405),
+        (head(line="POST /health"), 405),
+        (post(b""), 400),
+        (post(gzip.compress(VERSION), "Content-Encoding: gzip"), 415),
+        (head(f"Content-Length: {1 << 40}"), 413),
+        (head(f"Content-Length: {1 << 40}", "Expect: 100-continue"), 413),
+        (head("Content-Length: -1"), 400),
+        (head("Content-Length: 1", "Transfer-Encoding: chunked"), 400),
+        (head(*(f"H{n}: v" for n in range(100))), 400),
+        (head("Long: " + "v" * 9000), 400),
+        (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400),
+    ],
+    ids=lambda value: repr(value)[2:60] if isinstance(value, bytes) else None,
+)
+def test_a_bad_request_gets_an_error_reply(site, dial, request_, status):
+    with dial(site.port, request_) as peer:
+        assert status_from(peer) == status
+
+
+def test_damaged_requests_do_not_disturb_the_server(site, dial):
+    chance = random.Random(1)
+    chunks = b"%x\r\n%b\r\n0\r\n\r\n" % (len(VERSION), VERSION)
+    upgrade = "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13"
+    samples = [
+        post(VERSION),
+        head("Transfer-Encoding: chunked") + chunks,
+        head(*upgrade, line="GET /pubsub") + post(VERSION),
+        head(line="GET http://[::1]:1/%41pi?a#b"),
+        head(line="CONNECT h:1"),
+        head(line="OPTIONS *"),
+    ]
+    for _ in range(300):
+        data = bytearray(chance.choice(samples))
+        for _ in range(chance.randrange(3)):
+            at = chance.randrange(min(len(data), 90))
+            data[at : at + chance.randrange(3)] = chance.choice(
+                [b"", *b"\0 \xff \r [ % : 9".split()]
+            )
+        with dial(site.port, data) as peer, suppress(OSError):
+            dial(site.port, post(VERSION)).close()
+            assert site.call(site.user, "version")  # the server has had time to parse it
+            peer.shutdown(socket.SHUT_WR)
+            wait_until_disconnected(peer)
+    assert site.call(site.user, "version")
+
+
+def test_any_origin_may_call_the_api(site, dial):
+    origin = "Origin: https://dashboard.example"
+    asks = "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: content-type"
+    preflight = response_from(dial(site.port, head(origin, *asks, line="OPTIONS /api")))
+    assert preflight.status == 204
+    assert "POST" in preflight.headers["Access-Control-Allow-Methods"]
+    assert "Content-Type" in preflight.headers["Access-Control-Allow-Headers"]
+    replies = [response_from(dial(site.port, post(body, origin))) for body in (VERSION, b"{")]
+    for response in (preflight, *replies):
+        assert response.headers["Access-Control-Allow-Origin"] == "*"
+
+
+@pytest.mark.parametrize("is_chunked", [False, True])
+def test_the_size_of_a_request_is_limited(adapter, dial, is_chunked):
+    limit = 4 * SMALL
+    with server_thread(adapter, request_max=limit) as port:
+        for size, status in (limit, 200), (limit + 1, 413):
+            body = VERSION.ljust(size)
+            chunked = head("Transfer-Encoding: chunked") + b"%x\r\n%b\r\n0\r\n\r\n" % (size, body)
+            assert status_from(dial(port, chunked if is_chunked else post(body))) == status
+
+
+def test_the_largest_channel_entry_fits_in_a_request():
+    encoded = len(b64encode(bytes(10 << 20))) * 4 // 3
+    assert encoded + 100_000 < ServerSettings.request_max
+
+
+def test_large_bodies_share_a_budget_that_small_ones_do_not_need(adapter, dial):
+    large = VERSION.ljust(3 * SMALL)
+    with server_thread(adapter, bodies_max=3 * SMALL) as port:
+
+        def status_of(body):
+            with dial(port, post(body)) as peer:
+                return status_from(peer)
+
+        declared = begin_upload(dial, port, 1 << 20)
+        assert [status_of(large) for _ in range(3)] == [200] * 3
+        declared.close()
+        with ExitStack() as holders:
+            for _ in repeat_until(lambda: status_of(large) == 503):
+                holders.enter_context(begin_upload(dial, port, 1 << 20)).sendall(large)
+            assert status_of(VERSION) == 200
+        eventually(lambda: status_of(VERSION.ljust(4 * SMALL)) == 200)
+
+
+@pytest.mark.parametrize("data", [b"", b"POST /api HTTP/1.1\r\nHo", post(VERSION)[:-1]], ids=len)
+def test_a_client_that_does_not_finish_its_request_is_disconnected(adapter, dial, data):
+    with server_thread(adapter, request_timeout=0.05) as port, suppress(ConnectionError):
+        assert receive(dial(port, data)) == b""
+
+
+def test_a_body_that_trickles_is_cut_off(adapter, dial):
+    with server_thread(adapter, request_timeout=0.1) as port, pytest.raises(ConnectionError):
+        peer = dial(port, head("Content-Length: 10000000"))
+        eventually(lambda: peer.sendall(b" "))
+
+
+def test_an_idle_connection_is_closed(adapter, dial):
+    with server_thread(adapter, idle_timeout=0.05) as port:
+        peer = dial(port, post(VERSION))
+        assert status_from(peer) == 200
+        assert receive(peer) == b""
+
+
+def test_a_new_client_replaces_the_longest_idle_one(adapter, dial):
+    with server_thread(adapter, connections_max=2) as port:
+        first, second = dial(port), dial(port)
+        for peer in (second, first):
+            peer.sendall(post(VERSION))
+            assert status_from(peer) == 200
+        assert status_from(dial(port, post(VERSION))) == 200
+        assert receive(second) == b""
+        first.sendall(post(VERSION))
+        assert status_from(first) == 200
+
+
+def test_connections_have_tcp_keepalive(dial):
+    with Listener("127.0.0.1", 0) as listener:
+        listener.listen()
+        listener.settimeout(DEADLINE)
+        dial(listener.port)
+        with listener.accept()[0] as accepted:
+            assert accepted.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+
+
+@pytest.fixture
+def synced(tmp_path):
+    config = Config(tmp_path / "data", storage_mode="persistent", sync_writes=True)
+    with ColonyOSAdapter(config) as adapter:
+        yield adapter
+
+
+@contextmanager
+def stalled_disk():
+    """Hold up every sync. Yields an event that the first one sets."""
+    stalled, released = threading.Event(), threading.Event()
+
+    def watch(point, path, to, done, error):
+        if point == "sync" and not done:
+            stalled.set()
+            wait_until_set(released)
+
+    engine.file_watch(watch)
+    try:
+        yield stalled
+    finally:
+        released.set()
+        engine.file_watch(None)
+
+
+def test_a_stalled_disk_sheds_load_but_answers_health(synced, dial):
+    with open_site(synced, pending_max=THREADS + 2) as site:
+        submission = post(site.user.envelope("submitfuncspec", spec=spec()))
+        with stalled_disk():
+            peers = [dial(site.port, submission) for _ in range(THREADS + 3)]
+            (refused,) = eventually(lambda: readable(peers))
+            assert status_from(refused) == 503
+            health = response_from(dial(site.port, head(line="GET /health")))
+            assert (health.status, health.body) == (200, b"")
+        assert {status_from(peer) for peer in peers if peer is not refused} == {200}
+        assert synced.count_processes() == THREADS + 2
+
+
+def readable(peers):
+    with selectors.DefaultSelector() as selector:
+        for peer in peers:
+            selector.register(peer, selectors.EVENT_READ)
+        return [key.fileobj for key, _ in selector.select(0)]
+
+
+def test_a_busy_connection_is_never_replaced(synced, dial):
+    with open_site(synced, connections_max=1) as site:
+        with stalled_disk() as stalled:
+            busy = dial(site.port, post(site.user.envelope("submitfuncspec", spec=spec())))
+            wait_until_set(stalled)
+            assert receive(dial(site.port)) == b""
+        assert status_from(busy) == 200
+
+
+def test_shutdown_gives_up_on_a_request_that_never_completes(adapter, dial):
+    with server_thread(adapter, shutdown_timeout=0.01) as port:
+        peer = begin_upload(dial, port, 10)
+    wait_until_disconnected(peer)
+
+
+def test_verbose_logs_a_line_per_request_without_its_content(adapter, dial, caplog):
+    caplog.set_level(logging.INFO, "velocity.colonyos")
+    with open_site(adapter, verbose=True) as site, closing(connect(site.port)) as client:
+        client.call(site.user, "submitfuncspec", spec=spec(args=["secret"]))
+        for type in ("getcolony", "secret"):
+            with pytest.raises(ErrorReply):
+                client.call(Identity(), type, colonyname=COLONY)
+        response_from(dial(site.port, head(line="GET /a%0Ab?secret")))
+    assert [line.split()[:3] for line in caplog.messages[:3]] == [
+        ["127.0.0.1", "submitfuncspecmsg", "200"],
+        ["127.0.0.1", "getcolonymsg", "403"],
+        ["127.0.0.1", "unknown", "403"],
+    ]
+    assert caplog.messages[3:] == [r"127.0.0.1 GET '/a\nb' 404"]
+    assert "secret" not in caplog.text
