@@ -10,7 +10,6 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-import velocity
 from velocity.py.cli import main
 from velocity.py.cli.colonyos.variables import read_certificate, read_settings
 from velocity.py.cli.program import make_parser
@@ -137,13 +136,6 @@ def test_a_port_in_use_creates_nothing(export, capsys, busy_port):
     export(f"SERVER_PORT={busy_port}")
     assert f"cannot listen on 127.0.0.1:{busy_port}: " in failure_of(capsys, "-d", "data", code=1)
     assert os.listdir() == []
-
-
-def test_a_locked_directory_gets_no_key(capsys):
-    with velocity.open("data"):
-        before = os.listdir("data")
-        assert "Stop that process" in failure_of(capsys, "-d", "data", "--port", 0)
-        assert os.listdir("data") == before
 
 
 def test_a_missing_extra_is_named(capsys, monkeypatch, busy_port):

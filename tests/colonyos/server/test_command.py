@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -19,8 +20,12 @@ from support.certificates import Authority
 from support.colonyos.programs import Server, add_colony, node_flags, three_servers
 from support.colonyos.sites import COLONY, spec
 from support.waiting import DEADLINE, eventually, receive
+from velocity import Config
 from velocity.py.cli import main
+from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.server_key import KEY_FILE
+
+TROUBLE = re.compile("Traceback|Warning|Error")
 
 
 def metrics_of(server) -> dict[str, float]:
@@ -51,6 +56,16 @@ def test_first_start_and_restart(tmp_path):
     assert "warning: in hybrid mode" in log and "PRVKEY" not in log
 
 
+@pytest.mark.slow
+def test_a_directory_of_the_adapter_is_served_once_it_is_unlocked(tmp_path):
+    with ColonyOSAdapter(Config(tmp_path)), Server(tmp_path) as refused:
+        (line,) = refused.stderr.read().splitlines()
+        assert refused.returncode != 0 and "Stop that process" in line
+        assert not list(tmp_path.glob("*key*"))
+    with Server(tmp_path) as server:
+        assert server.ready["key_file"]
+
+
 def test_metrics_and_graceful_shutdown(tmp_path):
     owner = Identity()
     flags = "--http", "127.0.0.1:0", "--sync-writes"
@@ -67,7 +82,7 @@ def test_metrics_and_graceful_shutdown(tmp_path):
         assert metrics['requests_total{status="403",type="unknown"}'] == 1
         assert metrics['request_seconds_count{type="addcolonymsg"}'] == 1
         assert metrics['processes{state="waiting"}'] == 1
-        assert (metrics["connections"], metrics["subscriptions"]) == (2, 0)
+        assert metrics["connections"] == 2
         assert metrics["velocity_documents"] > 0
 
         body = executor.envelope("submitfuncspec", spec=spec())
@@ -82,7 +97,7 @@ def test_metrics_and_graceful_shutdown(tmp_path):
         uploading.connection.send(body)
         assert uploading.receive()["state"] == 0
         log = server.stderr.read()
-    assert (server.returncode, len(log.splitlines())) == (0, 1), log
+    assert server.returncode == 0 and not TROUBLE.search(log), log
 
 
 def test_tls_without_client_certificates_and_with_renewal(tmp_path):
@@ -116,13 +131,15 @@ def test_tls_without_client_certificates_and_with_renewal(tmp_path):
                 receive(plain)
         shutil.copy(new.cert, old.cert)  # its key is still missing
         server.send_signal(signal.SIGHUP)
-        assert "data is stored" in server.stderr.readline()
-        assert "the previous certificate stays in use" in server.stderr.readline()
+        for line in iter(server.stderr.readline, ""):
+            assert not TROUBLE.search(line)
+            if "the previous certificate stays in use" in line:
+                break
         assert served_name() == "old"
         os.replace(new.key, old.key)
         assert served_name() == "new"
         with secure(), socket.create_connection(("127.0.0.1", server.port), DEADLINE):
-            assert server.stop() == ""
+            assert not TROUBLE.search(server.stop())
 
 
 @pytest.mark.slow

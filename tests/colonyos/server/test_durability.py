@@ -13,13 +13,14 @@ import pytest
 from bench.colonyos.client import ErrorReply, Identity
 from support.colonyos.programs import Server, add_colony
 from support.colonyos.sites import COLONY, connect, open_site, spec, status_of
-from support.crash.disk import watched
+from support.crash.disk import Disk, watched
 from support.crash.power_loss import power_loss
 from support.faults import fault
 from support.waiting import DEADLINE, attempts, eventually
 from velocity import Config, StorageError
 from velocity.colonyos import SUCCESS
 from velocity.py.colonyos.adapter import ColonyOSAdapter
+from velocity.py.colonyos.storage.collections import SITE_LEVELS
 
 
 class Ledger:
@@ -35,7 +36,7 @@ class Ledger:
         self.closed.append(id)
 
     def check(self, directory):
-        with ColonyOSAdapter(Config(directory)) as adapter:
+        with ColonyOSAdapter(Config(directory), consistency=SITE_LEVELS) as adapter:
             assert all(map(adapter.get_process_by_id, self.submitted))
             for id in self.closed:
                 process = adapter.get_process_by_id(id)
@@ -67,7 +68,11 @@ def test_with_sync_writes_acknowledged_work_survives_a_power_loss(tmp_path):
     (directory := tmp_path / "data").mkdir()
     config = Config(directory, storage_mode="persistent", sync_writes=True, flush_interval=3600)
     ledger = Ledger()
-    with watched(directory) as disk, ColonyOSAdapter(config) as adapter, open_site(adapter) as site:
+    with (
+        watched(Disk(directory)) as disk,
+        ColonyOSAdapter(config, consistency=SITE_LEVELS) as adapter,
+        open_site(adapter) as site,
+    ):
         ledger.run_one(site, site.executor)
         image = disk.image()
     for seed in range(4):

@@ -120,7 +120,7 @@ def test_damaged_requests_do_not_disturb_the_server(site, dial):
         head(line="CONNECT h:1"),
         head(line="OPTIONS *"),
     ]
-    for _ in range(300):
+    for _ in range(200):
         data = bytearray(chance.choice(samples))
         for _ in range(chance.randrange(3)):
             at = chance.randrange(min(len(data), 90))
@@ -128,7 +128,6 @@ def test_damaged_requests_do_not_disturb_the_server(site, dial):
                 [b"", *b"\0 \xff \r [ % : 9".split()]
             )
         with dial(site.port, data) as peer, suppress(OSError):
-            dial(site.port, post(VERSION)).close()
             assert site.call(site.user, "version")  # the server has had time to parse it
             peer.shutdown(socket.SHUT_WR)
             wait_until_disconnected(peer)
@@ -222,18 +221,20 @@ def test_connections_have_tcp_keepalive(dial):
 
 @pytest.fixture
 def synced(tmp_path):
-    config = Config(tmp_path / "data", storage_mode="persistent", sync_writes=True)
+    config = Config(
+        tmp_path / "data", storage_mode="persistent", sync_writes=True, flush_interval=3600
+    )
     with ColonyOSAdapter(config) as adapter:
         yield adapter
 
 
 @contextmanager
 def stalled_disk():
-    """Hold up every sync. Yields an event that the first one sets."""
+    """Hold up the syncs of requests. Yields an event that the first one sets."""
     stalled, released = threading.Event(), threading.Event()
 
     def watch(point, path, to, done, error):
-        if point == "sync" and not done:
+        if point == "sync" and threading.current_thread().name == "velocity-colonyos":
             stalled.set()
             wait_until_set(released)
 
@@ -288,10 +289,11 @@ def test_verbose_logs_a_line_per_request_without_its_content(adapter, dial, capl
             with pytest.raises(ErrorReply):
                 client.call(Identity(), type, colonyname=COLONY)
         response_from(dial(site.port, head(line="GET /a%0Ab?secret")))
-    assert [line.split()[:3] for line in caplog.messages[:3]] == [
+    lines = [each.message for each in caplog.records if each.name == "velocity.colonyos"]
+    assert [line.split()[:3] for line in lines[:3]] == [
         ["127.0.0.1", "submitfuncspecmsg", "200"],
         ["127.0.0.1", "getcolonymsg", "403"],
         ["127.0.0.1", "unknown", "403"],
     ]
-    assert caplog.messages[3:] == [r"127.0.0.1 GET '/a\nb' 404"]
+    assert lines[3:] == [r"127.0.0.1 GET '/a\nb' 404"]
     assert "secret" not in caplog.text

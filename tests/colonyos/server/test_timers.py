@@ -102,7 +102,7 @@ def test_a_failing_timer_continues_and_logs_once(adapter, caplog, monkeypatch):
     settings = ServerSettings(port=0, cron_period=OFTEN, zone="not a zone")
     with in_thread(serving(adapter, settings, metrics=metrics)):
         eventually(lambda: metrics.timer_failures.get("crons", 0) >= 5)
-    (message,) = caplog.messages
+    (message,) = [each for each in caplog.messages if "timer" in each]
     assert message.startswith("the timer for crons failed (1 in total): ")
 
 

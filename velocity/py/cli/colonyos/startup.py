@@ -8,6 +8,7 @@ import shlex
 from pathlib import Path
 
 from velocity._core.errors import UnavailableError
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
@@ -22,7 +23,7 @@ from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.server_key import KEY_FILE, establish_server_id
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
-from velocity.py.colonyos.storage.collections import SITE_LEVELS
+from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
 from velocity.py.wire.addresses import Address, host_and_port
@@ -35,11 +36,11 @@ def run_server(options: argparse.Namespace) -> int:
     config = _config(options)
     certificate = None if files is None else Certificate(*files, "ColonyOS API")
     tls = None if certificate is None else certificate.context
-    logging.getLogger("velocity.colonyos").setLevel(logging.INFO)
     with (
         Listener(settings.host, settings.port, tls) as listener,
         open_service(options, config) as service,
     ):
+        logging.getLogger("velocity.colonyos").setLevel(logging.INFO)
         key = Path(str(config.data_dir), KEY_FILE).absolute()
         if (site := _open_site(service, key.parent, proposed_id)) is None:
             return service.run_until_shutdown()  # returns at once
@@ -99,7 +100,7 @@ def _open_site(
     is_reported = False
     while not service.signals.shutdown.is_set() and not service.has_ended:
         try:
-            adapter = ColonyOSAdapter(service.db, consistency=SITE_LEVELS, defer_heartbeats=True)
+            adapter = _open_adapter(service.db)
             return adapter, *establish_server_id(adapter, directory, proposed_id)
         except UnavailableError as error:
             if not is_reported:
@@ -107,6 +108,12 @@ def _open_site(
             is_reported = True
             service.signals.shutdown.wait(SIGNAL_POLL)
     return None
+
+
+def _open_adapter(db: VelocityDB) -> ColonyOSAdapter:
+    """Collections that a program has created through the adapter keep their consistency levels."""
+    existing = {name: db[name].consistency for name in db.list_collections() if name in LAYOUTS}
+    return ColonyOSAdapter(db, consistency=SITE_LEVELS | existing, defer_heartbeats=True)
 
 
 def _print_first_steps(service: Service, settings: ServerSettings, port: int, key: Path) -> None:

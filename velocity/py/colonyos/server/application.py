@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.connections import Connections
-from velocity.py.colonyos.server.context import open_context
+from velocity.py.colonyos.server.context import Context, open_context
 from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.routes import Routes
@@ -29,12 +29,7 @@ async def serving(
         settings = replace(settings, port=bound.port)
         async with open_context(adapter, settings) as context, running_timers(context, metrics):
             connections = Connections(bound, settings, Routes(context, metrics).handle)
-            metrics.add_gauge("connections", "Number of open connections.", connections.__len__)
-            metrics.add_gauge(
-                "pending_calls",
-                "Number of calls that run in a worker thread or wait for one.",
-                lambda: context.workers.pending,
-            )
+            _add_gauges(metrics, context, connections)
             connections.start()
             try:
                 yield bound.port
@@ -42,3 +37,10 @@ async def serving(
                 connections.stop_accepting()
                 context.stop_waiting()
                 await connections.close()
+
+
+def _add_gauges(metrics: ServerMetrics, context: Context, connections: Connections) -> None:
+    add = metrics.add_gauge
+    add("connections", "Number of open connections.", lambda: len(connections))
+    add("pending_calls", "Number of queued or running calls.", lambda: context.workers.pending)
+    add("waiting_executors", "Number of open long polls.", lambda: len(context.long_polls))
