@@ -18,6 +18,7 @@ from velocity.py.colonyos.types.spec import Conditions, FunctionSpec
 
 messages = MessageTable()
 
+HISTORY_MAX = 10_000  # processes in one reply
 PAUSE_STATUS = "pausestatusreplymsg"
 
 _SPEC = Target(
@@ -76,9 +77,14 @@ def get_processes(request: Request, colony: str) -> list[Process]:
 @messages.add("getprocesshistmsg", Role.MEMBER, COLONY)
 def get_history(request: Request, colony: str) -> list[Process]:
     seconds, state = request.integer("seconds"), request.integer("state")
+    adapter, count = request.adapter, HISTORY_MAX + 1
     if executor := request.text("executorid"):
-        return request.adapter.find_processes_by_executor_id(colony, executor, seconds, state)
-    return request.adapter.find_processes_by_colony_name(colony, seconds, state)
+        found = adapter.find_processes_by_executor_id(colony, executor, seconds, state, count=count)
+    else:
+        found = adapter.find_processes_by_colony_name(colony, seconds, state, count=count)
+    if len(found) > HISTORY_MAX:
+        raise bad_request(f"a history must have at most {HISTORY_MAX} processes. Use fewer seconds")
+    return found
 
 
 @messages.add("setoutputmsg", Role.MEMBER, PROCESS)

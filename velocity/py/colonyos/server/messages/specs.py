@@ -5,7 +5,6 @@ from __future__ import annotations
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
-from velocity.py.colonyos.workflows.workflows import _processes
 
 PRIORITY_MAX = 50_000  # in both directions
 CHANNELS_MAX = 100  # of a process
@@ -41,4 +40,4 @@ def check_stored_workflow(request: Request, colony_name: str, text: str) -> None
     workflow = WorkflowSpec.from_json(text)
     check_same_colony(workflow.colonyname, colony_name, "the workflow")
     check_workflow_spec(workflow)
-    _processes(colony_name, workflow, None)
+    request.adapter.check_workflow(colony_name, workflow)
