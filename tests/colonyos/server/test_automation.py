@@ -7,9 +7,10 @@ from datetime import timedelta, timezone
 
 import pytest
 
-from support.colonyos.sites import COLONY, open_site, spec
-from support.colonyos.work import assign, chain, status_of
+from support.colonyos.sites import COLONY, open_site, spec, status_of
+from support.colonyos.work import assign, chain
 from velocity.colonyos import Cron
+from velocity.py.colonyos.server.messages.specs import INDEXED_TEXT_MAX
 
 KINDS = ["cron", "generator"]
 
@@ -31,7 +32,7 @@ def test_the_server_sets_the_id_initiator_and_history(site, kind):
     for each in (added, found):
         assert (each["initiatorid"], each["initiatorname"]) == (site.user.id, "user")
         assert not {"x", *times.values()} & set(each.values())
-    assert found["checkerperiod"] == 1000
+    assert found["checkerperiod"] == 10**9  # milliseconds; the fixture's timers are idle
     (only,) = site.call(site.user, f"get{kind}s", colonyname=COLONY, count=1000)
     assert only[f"{kind}id"] == added[f"{kind}id"]
     assert status_of(site, site.user, f"add{kind}", **{kind: given()}) == 400
@@ -48,9 +49,25 @@ def test_a_workflow_that_could_not_run_is_rejected(site, kind):
     assert status(chain("a", colony="other")) == 403
     assert status(workflowspec="") == status(workflowspec="[" * 100_000) == 400
     assert status(chain()) == status(chain("a", priority=50_001)) == 400
+    assert status(chain("a", args=[10**400])) == status(chain("a", label="å" * 129)) == 400
     for conditions in ({"dependencies": ["absent"]}, {"mem": "much"}):
         assert status({"functionspecs": [spec(conditions=conditions)]}) == 400
     assert site.call(site.user, f"get{kind}s", colonyname=COLONY, count=1) == []
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_lone_surrogate_in_a_workflow_is_replaced(site, kind):
+    added = site.call(site.user, f"add{kind}", **{kind: given(chain("a", args=["\ud800"]))})
+    assert json.loads(added["workflowspec"]) == chain("a", args=["\ufffd"])
+
+
+def test_a_cron_with_the_longest_texts_runs(site):
+    text = "x" * INDEXED_TEXT_MAX
+    where = {"locationname": text, "executornames": [text]}
+    longest = spec(executortype=text, conditions=where, label=text, env={text: ""})
+    id = site.call(site.user, "addcron", cron=given({"functionspecs": [longest]}))["cronid"]
+    site.call(site.user, "runcron", cronid=id)
+    assert site.adapter.count_processes() == 1
 
 
 def test_an_invalid_schedule_is_rejected(site):

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from support.colonyos.sites import COLONY, spec
-from support.colonyos.work import assign, process, running, status_of, submit
+from support.colonyos.sites import COLONY, spec, status_of
+from support.colonyos.work import assign, process, running, submit
 from velocity.colonyos import CANCELLED, FAILED, NOTSET, OUT, RUNNING, SUCCESS, WAITING, Function
 from velocity.py.colonyos.server.messages import processes
 

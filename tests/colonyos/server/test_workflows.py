@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from support.colonyos.sites import COLONY, spec
-from support.colonyos.work import assign, chain, process, running, status_of
+from support.colonyos.sites import COLONY, spec, status_of
+from support.colonyos.work import assign, chain, process, running
 from velocity.colonyos import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.server.messages.specs import WORKFLOW_MAX
 
@@ -110,7 +110,9 @@ def test_a_child_cannot_reach_another_graph_or_colony(site):
     failing = partial(status_of, site, site.executor, "addchild", **fields)
     assert failing(processgraphid=foreign["processgraphid"]) == 404
     assert failing(childprocessid=foreign["processids"][0]) == 404
-    assert failing(parentprocessid=alone) == failing(parentprocessid=alone, processgraphid="") == 404
+    assert (
+        failing(parentprocessid=alone) == failing(parentprocessid=alone, processgraphid="") == 404
+    )
     assert failing(spec=spec("other")) == 403
     assert failing(spec=spec(priority=50_001)) == 400
     assert status_of(site, site.add_executor("idle"), "addchild", **fields) == 403

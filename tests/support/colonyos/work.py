@@ -2,17 +2,7 @@
 
 from __future__ import annotations
 
-import pytest
-
-from bench.colonyos.client import ErrorReply
 from support.colonyos.sites import COLONY, spec
-
-
-def status_of(site, identity, type, **fields) -> int:
-    """Return the status of a message that must fail."""
-    with pytest.raises(ErrorReply) as caught:
-        site.call(identity, type, **fields)
-    return caught.value.status
 
 
 def submit(site, **fields) -> str:
@@ -37,7 +27,7 @@ def process(site, id) -> dict:
 def chain(*names, colony=COLONY, **fields) -> dict:
     """A workflow as JSON, in which each node depends on the one before."""
     specs = [
-        spec(colony, conditions={"dependencies": names[:at][-1:]}, nodename=name, **fields)
+        spec(colony, conditions={"dependencies": [*names[:at][-1:]]}, nodename=name, **fields)
         for at, name in enumerate(names)
     ]
     return {"colonyname": colony, "functionspecs": specs}

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from velocity.py.colonyos.constants import NOTSET, ZERO_TIME
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
-from velocity.py.colonyos.server.messages.specs import check_stored_workflow
+from velocity.py.colonyos.server.messages.specs import workflow_to_store
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.automation import Cron
 
@@ -25,11 +25,12 @@ _STORED = Target(_load, _GIVEN.colony_of)
 
 @messages.add("addcronmsg", Role.MEMBER, _GIVEN)
 def add_cron(request: Request, given: Cron) -> Cron:
-    check_stored_workflow(request, given.colonyname, given.workflowspec)
+    workflow = workflow_to_store(request, given.colonyname, given.workflowspec)
     _check_schedule(given, _now(request))
     cron = replace(
         given,
         cronid="",
+        workflowspec=workflow,
         initiatorid=request.caller,
         initiatorname=request.caller_name,
         nextrun=ZERO_TIME,

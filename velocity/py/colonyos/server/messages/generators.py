@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
-from velocity.py.colonyos.server.messages.specs import check_stored_workflow
+from velocity.py.colonyos.server.messages.specs import workflow_to_store
 from velocity.py.colonyos.types.automation import Generator
 
 messages = MessageTable()
@@ -24,13 +24,12 @@ _STORED = Target(_load, _GIVEN.colony_of)
 
 @messages.add("addgeneratormsg", Role.MEMBER, _GIVEN)
 def add_generator(request: Request, given: Generator) -> Generator:
-    check_stored_workflow(request, given.colonyname, given.workflowspec)
     generator = Generator(
         initiatorid=request.caller,
         initiatorname=request.caller_name,
         colonyname=given.colonyname,
         name=given.name,
-        workflowspec=given.workflowspec,
+        workflowspec=workflow_to_store(request, given.colonyname, given.workflowspec),
         trigger=given.trigger,
         timeout=given.timeout,
     )

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from velocity.py.colonyos.server.access import Request
+from velocity.py.colonyos.server.protocol.decoding import decode_object, without_lone_surrogates
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
 
 PRIORITY_MAX = 50_000  # in both directions
 CHANNELS_MAX = 100  # of a process
 WORKFLOW_MAX = 10_000  # function specifications, which one transaction stores
+INDEXED_TEXT_MAX = 256  # bytes; three such texts and the colony share an index key of 1,024
 
 
 def check_function_spec(spec: FunctionSpec) -> None:
@@ -35,9 +37,23 @@ def check_same_colony(named: str, colony_name: str, what: str) -> None:
         raise access_denied(f"{what} must be in colony {colony_name!r}, got {named!r:.80}")
 
 
-def check_stored_workflow(request: Request, colony_name: str, text: str) -> None:
-    """Check the workflow of a cron or generator now, so that its runs do not fail later."""
-    workflow = WorkflowSpec.from_json(text)
+def workflow_to_store(request: Request, colony_name: str, text: str) -> str:
+    """Return the workflow of a cron or generator, checked now so that its runs do not fail."""
+    workflow = WorkflowSpec.read(decode_object(text.encode(), "workflowspec"), True)
     check_same_colony(workflow.colonyname, colony_name, "the workflow")
     check_workflow_spec(workflow)
+    for spec in workflow.functionspecs:
+        _check_indexed_texts(spec)
     request.adapter.check_workflow(colony_name, workflow)
+    return without_lone_surrogates(text)
+
+
+def _check_indexed_texts(spec: FunctionSpec) -> None:
+    """Only a commit checks the size of an index key, so `check_workflow` does not."""
+    where = spec.conditions
+    texts = (spec.label, where.executortype, where.locationname, *where.executornames, *spec.env)
+    if (longest := max(len(text.encode()) for text in texts)) > INDEXED_TEXT_MAX:
+        raise bad_request(
+            "a label, executor type, executor name, location or env name must have at most "
+            f"{INDEXED_TEXT_MAX} bytes, got {longest}"
+        )
