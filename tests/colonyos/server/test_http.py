@@ -16,7 +16,7 @@ import pytest
 
 from bench.colonyos.client import ErrorReply, Identity, result_of
 from support.colonyos.sites import COLONY, connect, open_site, server_thread, spec
-from support.waiting import DEADLINE, eventually, receive, repeat_until, wait_until_set
+from support.waiting import DEADLINE, accept, eventually, receive, repeat_until, wait_until_set
 from velocity import Config
 from velocity._core import engine
 from velocity.py.colonyos.adapter import ColonyOSAdapter
@@ -213,9 +213,8 @@ def test_a_new_client_replaces_the_longest_idle_one(adapter, dial):
 def test_connections_have_tcp_keepalive(dial):
     with Listener("127.0.0.1", 0) as listener:
         listener.listen()
-        listener.settimeout(DEADLINE)
         dial(listener.port)
-        with listener.accept()[0] as accepted:
+        with accept(listener) as accepted:
             assert accepted.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import logging
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 from velocity._core.errors import UnavailableError
@@ -54,7 +55,7 @@ def run_server(options: argparse.Namespace) -> int:
             service.page.add_metrics(metrics)
         with in_thread(serving(adapter, settings, listener, metrics)) as port:
             if is_key_new:
-                _print_first_steps(service, settings, port, key)
+                _print_first_steps(service, replace(settings, port=port), key, server_id)
             url = f"http{'s' if tls else ''}://{host_and_port((settings.host, port))}"
             key_file = str(key) if is_key_new else None
             service.report_ready(url, url=url, port=port, server_id=server_id, key_file=key_file)
@@ -116,14 +117,16 @@ def _open_adapter(db: VelocityDB) -> ColonyOSAdapter:
     return ColonyOSAdapter(db, consistency=SITE_LEVELS | existing, defer_heartbeats=True)
 
 
-def _print_first_steps(service: Service, settings: ServerSettings, port: int, key: Path) -> None:
+def _print_first_steps(service: Service, settings: ServerSettings, key: Path, id: str) -> None:
     host = "localhost" if Address("", host=settings.host).is_wildcard else settings.host
     service.notify(f"created the server owner's key in {key}. Backups do not include it")
     print_notice(
-        "To add a colony, run in another terminal:\n"
-        f"  export COLONIES_SERVER_HOST={host} COLONIES_SERVER_PORT={port} "
-        f"COLONIES_TLS={str(settings.tls).lower()}\n"
-        f"  export COLONIES_SERVER_PRVKEY=$(cat {shlex.quote(str(key))})\n"
-        "  colonies security generate  # prints the id and the key of the colony's owner\n"
-        "  colonies colony add --name dev --colonyid ID"
+        "To try the server with this key in every role, run in another terminal:\n"
+        f"  export COLONIES_SERVER_HOST={host} COLONIES_SERVER_PORT={settings.port} "
+        f"COLONIES_TLS={str(settings.tls).lower()} COLONIES_COLONY_NAME=dev\n"
+        f"  export COLONIES_PRVKEY=$(cat {shlex.quote(str(key))})\n"
+        "  export COLONIES_SERVER_PRVKEY=$COLONIES_PRVKEY COLONIES_COLONY_PRVKEY=$COLONIES_PRVKEY\n"
+        f"  colonies colony add --name dev --colonyid {id}\n"
+        f"  colonies user add --name admin --email '' --phone '' --userid {id}\n"
+        "In production, give each colony, user and executor its own key: colonies security generate"
     )
