@@ -10,7 +10,6 @@ from __future__ import annotations
 from itertools import groupby
 
 from velocity._core.errors import ConsistencyError
-from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.transaction import Transaction
@@ -22,16 +21,6 @@ class SpanningTransaction(Transaction):
 
     def _handle(self, name: str) -> Collection:
         return self._db._handle(name)
-
-    def _write(
-        self, kind: str, collection: str, id: str, fields: Fields | None, ttl: TimeToLive | None
-    ) -> int:
-        """A put reads only to predict the version, which need not hold if it is eventual."""
-        was_read = (collection, id) in self._read
-        version = super()._write(kind, collection, id, fields, ttl)
-        if not (was_read or isinstance(self._handle(collection), RpcCollection)):
-            self._read.pop((collection, id), None)
-        return version
 
     def _apply(self, ops: list[Op]) -> list[int]:
         """Returns no versions."""
