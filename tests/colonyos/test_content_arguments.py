@@ -71,7 +71,7 @@ VALID = {
     "exact": bool,
     "status": dict,
 }
-MAY_BE_NONE = {"now", "added"}
+MAY_BE_NONE = {"now", "added", "executor_id", "batch_size"}
 MAY_BE_NONE_IN = {  # by method
     name: {"colony_name"}
     for name in (

@@ -199,6 +199,46 @@ def test_invalid_periods_are_rejected(adapter, period):
     assert adapter.count_logs("c") == 1
 
 
+@pytest.mark.parametrize("batch_size", [None, 2])
+def test_other_branch_of_failed_workflow_can_finish_after_retention(adapter, batch_size):
+    conditions = Conditions(colonyname="c", executortype="t")
+    adapter.add_executor(
+        Executor(executorid="e", executorname="e", executortype="t", colonyname="c")
+    )
+    specs = [FunctionSpec(nodename=name, conditions=conditions) for name in "abc"]
+    adapter.add_workflow("c", WorkflowSpec(functionspecs=specs))
+    adapter.close_successful(adapter.assign_process("c", "e").processid)
+    adapter.close_failed(adapter.assign_process("c", "e").processid, [])
+    adapter.apply_retention_policy(0, batch_size=batch_size)
+    adapter.close_successful(adapter.assign_process("c", "e").processid)
+    adapter.apply_retention_policy(0, batch_size=batch_size)
+    assert [each.state for each in adapter.get_processes()] == [FAILED]
+
+
+@pytest.mark.parametrize("batch_size", [1, 2, 100])
+def test_removal_in_batches_skips_what_is_kept(adapter, batch_size):
+    running = add_graph(adapter, RUNNING)
+    kept = {add_process(adapter, FAILED)}
+    for _ in range(3):
+        kept.add(add_process(adapter, SUCCESS, processgraphid=running))
+        add_process(adapter, SUCCESS, processgraphid=add_graph(adapter, SUCCESS))
+        adapter.add_log("p", "c", "e", 0, "old")
+    age(adapter, 2, "processes", "processgraphs", "attributes", "logs")
+    kept.add(add_process(adapter, SUCCESS))
+    adapter.add_log("p", "c", "e", 0, "new")
+    adapter.apply_retention_policy(HOUR, batch_size=batch_size)
+    assert {each.processid for each in adapter.get_processes()} == kept
+    assert {each.targetid for each in adapter.get_attributes_by_colony_name("c")} == kept
+    assert [each.processgraphid for each in adapter.get_process_graphs("c")] == [running]
+    assert [each.message for each in adapter.get_logs_by_process_id("p", 9)] == ["new"]
+
+
+@pytest.mark.parametrize("batch_size", [0, -1, "1", True])
+def test_invalid_batch_sizes_are_rejected(adapter, batch_size):
+    with pytest.raises((QueryError, SchemaError), match="batch_size"):
+        adapter.apply_retention_policy(0, batch_size=batch_size)
+
+
 def test_running_workflow_can_finish_after_retention(adapter):
     conditions = Conditions(colonyname="c", executortype="t")
     adapter.add_executor(

@@ -18,10 +18,11 @@ from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
 from velocity.py.colonyos.storage.store import now as clock
+from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Cron
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
-from velocity.py.colonyos.workflows.workflows import new_workflow, start_each
+from velocity.py.colonyos.workflows.workflows import new_workflow
 
 
 class CronRuns(Store):
@@ -37,23 +38,22 @@ class CronRuns(Store):
 
         Args:
             now: A timezone-aware datetime. Defaults to the current time in UTC. Its time zone
-                applies to expressions that do not specify one.
+                applies to expressions that do not specify one. Use a `ZoneInfo`, because a fixed
+                offset does not follow daylight saving.
 
         Returns:
             The graphs that were started.
         """
         data = self._data
         moment = clock() if now is None else now
-        utc(moment, "now")  # raises if it is not aware
+        due = data.crons.find({"nextrun": {"$lt": utc(moment, "now")}})
 
         def start(document: Document) -> Iterator[ProcessGraph]:
-            if ZERO_TIME < document["nextrun"] and not cron_of(document).has_expired(moment):
-                return
             graph = self._atomically(partial(_look, data, document.id, moment))
             if graph is not None:
                 yield graph
 
-        return start_each(data.crons, start)
+        return handle_each(in_insertion_order(due), start)
 
     def run_cron(self, cron_id: str, now: datetime | None = None) -> ProcessGraph | None:
         """Start a cron's workflow immediately, and schedule the next run from now.
@@ -80,7 +80,10 @@ class CronRuns(Store):
             found = run.get("crons", cron_id)
             if found is None:
                 raise NotFoundError(f"cron {cron_id!r} does not exist")
-            return _start(data, run, cron_of(found), moment)
+            cron = cron_of(found)
+            # A concurrent run may be later than `moment`, and its time must not be scheduled again.
+            later = cron.lastrun > utc(moment, "now") and cron.nextrun > cron.lastrun
+            return _start(data, run, cron, moment, cron.nextrun if later else None)
 
         return self._atomically(step)
 
@@ -88,19 +91,29 @@ class CronRuns(Store):
 def _look(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:
     """Set a cron's first run time, or start its workflow if it is due."""
     found = step.get("crons", id)
-    if found is None:
-        return None
-    cron = cron_of(found)
-    if cron.nextrun == ZERO_TIME:
-        step.update("crons", id, {"nextrun": cron.next_run(moment)})
-        return None
-    return _start(data, step, cron, moment) if cron.has_expired(moment) else None
+    cron = None if found is None else cron_of(found)
+    if cron is not None and cron.nextrun == ZERO_TIME:
+        first = cron.next_run(moment)
+        if first != ZERO_TIME:
+            step.update("crons", id, {"nextrun": first})
+            return None
+    elif cron is not None and cron.has_expired(moment):
+        return _start(data, step, cron, moment)
+    step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
+    return None
 
 
-def _start(data: Data, step: Step, cron: Cron, moment: datetime) -> ProcessGraph | None:
-    """Start a cron's workflow, unless it has to wait for the one before."""
+def _start(
+    data: Data, step: Step, cron: Cron, local: datetime, nextrun: datetime | None = None
+) -> ProcessGraph | None:
+    """Start a cron's workflow, unless it has to wait for the one before.
+
+    The next run is `nextrun`, or else the first after `local`, in that time's zone.
+    """
+    moment = utc(local, "now")  # deadlines are added to it, which other zones do on the wall clock
     previous = cron.prevprocessgraphid and step.get("processgraphs", cron.prevprocessgraphid)
     if previous and cron.waitforprevprocessgraph and previous["state"] not in (SUCCESS, FAILED):
+        step.rollback()
         return None
     graph = new_workflow(
         step,
@@ -113,7 +126,7 @@ def _start(data: Data, step: Step, cron: Cron, moment: datetime) -> ProcessGraph
         moment,
     )
     run = {
-        "nextrun": cron.next_run(moment),
+        "nextrun": nextrun or cron.next_run(local),
         "lastrun": moment,
         "prevprocessgraphid": graph.processgraphid,
     }

@@ -15,13 +15,17 @@ from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.automation.generator_args import arg_fields
 from velocity.py.colonyos.automation.generators import generator_of
 from velocity.py.colonyos.constants import ZERO_TIME
+from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts
 from velocity.py.colonyos.storage.store import now as clock
+from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Generator, GeneratorArg
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
-from velocity.py.colonyos.workflows.workflows import new_workflow, start_each
+from velocity.py.colonyos.workflows.workflows import new_workflow
+
+IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 
 
 class GeneratorRuns(Store):
@@ -47,7 +51,12 @@ class GeneratorRuns(Store):
             if found["firstpack"] == ZERO_TIME:
                 step.update("generators", generator_id, {"firstpack": clock()})
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
-            step.insert("generatorargs", packed.id, arg_fields(data, packed))
+            fields = arg_fields(data, packed)
+            # The numbers of different nodes are not ordered, but the queue must be.
+            last = data.generatorargs.find_one({"generatorid": generator_id}, "-sequence")
+            if last is not None:
+                fields["sequence"] = max(fields["sequence"], last["sequence"] + 1)
+            step.insert("generatorargs", packed.id, fields)
 
         self._atomically(pack)
 
@@ -66,16 +75,40 @@ class GeneratorRuns(Store):
         """
         data = self._data
         moment = clock() if now is None else utc(now, "now")
+        due = _due(data, moment)
 
         def start(document: Document) -> Iterator[ProcessGraph]:
-            count = data.generatorargs.count({"generatorid": document.id})
-            for _ in range(generator_of(document).due(count, moment)):
+            for _ in range(due[document.id][1]):
                 graph = self._atomically(partial(_submit, data, document.id, moment))
                 if graph is None:
                     return  # another caller has submitted it
                 yield graph
 
-        return start_each(data.generators, start)
+        return handle_each(in_insertion_order(each for each, _ in due.values()), start)
+
+
+def _due(data: Data, moment: datetime) -> dict[str, tuple[Document, int]]:
+    """Return each generator that is due, by id, with its number of workflows.
+
+    Only generators with arguments are read, and none while nothing has changed or timed out.
+    """
+    counted = data.db.capabilities.change_count
+    changes = (data.generators.change_count, data.generatorargs.change_count) if counted else ()
+    until, unchanged = data.generators_idle
+    if counted and changes == unchanged and moment < until:
+        return {}
+    due, until = {}, after(moment, IDLE_MAX)
+    queues = data.generatorargs.aggregate([{"$group": {"_id": "$generatorid", "n": {"$sum": 1}}}])
+    sizes = {each["_id"]: each["n"] for each in queues}
+    for document in data.generators.find({"_id": {"$in": list(sizes)}}):
+        generator = generator_of(document)
+        if workflows := generator.due(sizes[document.id], moment):
+            due[document.id] = document, workflows
+        elif generator.timeout > 0:
+            since = generator.firstpack if generator.lastrun == ZERO_TIME else generator.lastrun
+            until = until if since == ZERO_TIME else min(until, after(since, generator.timeout))
+    data.generators_idle = (ZERO_TIME if due else until, changes)
+    return due
 
 
 def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:
@@ -87,6 +120,7 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     most = generator.trigger if generator.trigger > 0 else None
     args = step.find_committed("generatorargs", {"generatorid": id}, sort="sequence", limit=most)
     if not generator.due(len(args), moment):
+        step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
         return None
     graph = new_workflow(
         step,

@@ -69,7 +69,7 @@ class Logs(Store):
         if executor_id is None:
             data.logs.add(line)
             return
-        check_texts(process_id=process_id)
+        check_texts(process_id=process_id, executor_id=executor_id)
 
         def step(run: Step) -> None:
             held(run.get("processes", process_id), process_id, executor_id)

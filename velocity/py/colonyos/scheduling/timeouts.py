@@ -26,6 +26,7 @@ from velocity.py.colonyos.storage.collections import (
 )
 from velocity.py.colonyos.storage.store import Data
 from velocity.py.colonyos.storage.store import now as time_now
+from velocity.py.colonyos.storage.timers import handle_each
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import Workflows
 
@@ -53,25 +54,26 @@ class Timeouts(Workflows):
         -1 or it has no deadline. A `WAITING` process past `waitdeadline` fails if `maxwaittime` is
         positive. A failure also fails the process's graph.
 
-        Each process is updated in its own atomic operation.
+        Each process is updated in its own atomic operation, which checks the deadline again. An
+        error does not stop the others, and the first error is raised after all are processed.
 
         Args:
             now: A timezone-aware datetime. Defaults to the current time.
         """
         data = self._data
         moment = time_now() if now is None else utc(now, "now")
-        handled = []
 
         def timed_out(process: Document) -> dict[str, Any]:
             return _after_timeout(process, moment, data.sequence.next())
 
-        for found in [*_ran_too_long(data, moment), *_waited_too_long(data, moment)]:
+        def handle(found: Document) -> Iterator[Process]:
             changed = self._close(found.id, timed_out, moment)
             if changed is not None and changed[1]:
                 process = process_of(data, changed[0])
                 copy_written(process, changed[1])
-                handled.append(process)
-        return handled
+                yield process
+
+        return handle_each([*_ran_too_long(data, moment), *_waited_too_long(data, moment)], handle)
 
 
 def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:

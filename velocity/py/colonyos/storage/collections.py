@@ -340,6 +340,7 @@ LAYOUTS: dict[str, Layout] = {
         (
             Index("name", ("colonyname", "name"), unique=True),
             Index("colony", ("colonyname", "sequence")),
+            Index("due", ("nextrun",)),
             Index("order", ("sequence",)),
         ),
     ),

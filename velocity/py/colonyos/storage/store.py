@@ -8,7 +8,7 @@ only close() changes its state.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping, Sized
+from collections.abc import Callable, Iterable, Mapping, Sized
 from datetime import datetime, timedelta
 from time import time_ns
 from types import TracebackType
@@ -33,7 +33,7 @@ from velocity.py.api.transaction import Transaction
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.serialization.json_kinds import wrong
-from velocity.py.colonyos.storage.collections import LAYOUTS, Layout
+from velocity.py.colonyos.storage.collections import LAYOUTS, Index, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import is_node, sequence_of
 from velocity.py.config.settings import Config
@@ -85,6 +85,8 @@ class Data:
         # Prepared claims belong to a handle. They are cached because executors repeat requests.
         self.claims: dict[tuple[Any, ...], Any] = {}
         self.claimants: dict[tuple[Any, ...], Any] = {}
+        # No generator is due before this time, while the collections have these change counts.
+        self.generators_idle: tuple[datetime, tuple[int, ...]] = (ZERO_TIME, ())
         # Empty only if there are no attributes. Outside this process's engine, the length of a
         # collection costs more than the query that it would save.
         in_engine = isinstance(self.db._handle("attributes"), QueryBase)
@@ -214,12 +216,7 @@ class Store:
             if_not_exists=True,
             shard=layout.shard,
         )
-        there = {index.name for index in collection.indexes}
-        for index in layout.indexes:
-            if index.name not in there:
-                collection.create_index(
-                    list(index.fields), unique=index.unique, where=index.where, name=index.name
-                )
+        add_indexes(collection, layout.indexes)
 
     def _atomically(self, step: Callable[[Step], T]) -> T:
         """Run a step as a transaction, retrying on a conflict.
@@ -242,6 +239,16 @@ class Store:
         from velocity.py.colonyos.storage.clustered import ClusterStep  # slow to import
 
         return ClusterStep(db)
+
+
+def add_indexes(collection: Collection, indexes: Iterable[Index]) -> None:
+    """Create the indexes that the collection lacks."""
+    there = {index.name for index in collection.indexes}
+    for index in indexes:
+        if index.name not in there:
+            collection.create_index(
+                list(index.fields), unique=index.unique, where=index.where, name=index.name
+            )
 
 
 def now() -> datetime:

@@ -5,15 +5,13 @@ These are operations of the ColonyOS server: closing a process also resolves its
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
 from copy import copy
 from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import SchemaError, VelocityError
+from velocity._core.errors import SchemaError
 from velocity._core.suggestions import did_you_mean
-from velocity.py.api.collection import Collection
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
@@ -217,12 +215,14 @@ class Workflows(Store):
             if stored is None:
                 return None
             fields = changes(stored)
-            if fields:
-                run.update("processes", process_id, fields)
-                if counted:
-                    count_call(data, run, stored, moment)
-                if fields["state"] != WAITING:
-                    resolve_graph(data, run, stored, moment)
+            if not fields:
+                run.rollback()
+                return stored, fields
+            run.update("processes", process_id, fields)
+            if counted:
+                count_call(data, run, stored, moment)
+            if fields["state"] != WAITING:
+                resolve_graph(data, run, stored, moment)
             return stored, fields
 
         return self._atomically(step)
@@ -257,25 +257,6 @@ def new_workflow(
     stored = graph_of(step.get("processgraphs", id))
     stored.processids = [process.processid for process in made]
     return stored
-
-
-def start_each(
-    those: Collection, start: Callable[[Document], Iterator[ProcessGraph]]
-) -> list[ProcessGraph]:
-    """Start the due workflows of each cron or generator in insertion order, and return them.
-
-    An error does not stop the others. The first error is raised at the end.
-    """
-    graphs: list[ProcessGraph] = []
-    failed: VelocityError | None = None
-    for document in those.find({}, sort="sequence"):
-        try:
-            graphs.extend(start(document))
-        except VelocityError as error:
-            failed = failed or error
-    if failed is not None:
-        raise failed
-    return graphs
 
 
 def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:

@@ -1,0 +1,36 @@
+"""Helpers for the operations that a server calls periodically."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
+
+from velocity._core.document import Document
+from velocity._core.errors import UnavailableError, VelocityError
+
+T = TypeVar("T")
+
+
+def handle_each(due: Iterable[Document], handle: Callable[[Document], Iterator[T]]) -> list[T]:
+    """Handle each document, and return all results.
+
+    An error does not stop the others, and the first is raised at the end. UnavailableError is
+    raised at once, because each of the others would wait for the same timeout.
+    """
+    results: list[T] = []
+    failed: VelocityError | None = None
+    for document in due:
+        try:
+            results.extend(handle(document))
+        except UnavailableError:
+            raise
+        except VelocityError as error:
+            failed = failed or error
+    if failed is not None:
+        raise failed
+    return results
+
+
+def in_insertion_order(documents: Iterable[Document]) -> list[Document]:
+    """Sort in Python, so that the query can use the index of its filter."""
+    return sorted(documents, key=lambda each: each["sequence"])
