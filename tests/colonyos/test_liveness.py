@@ -98,7 +98,7 @@ def test_unwritten_heartbeat_keeps_an_executor(adapter):
     assert adapter.remove_stale_executors(HOUR) == []
 
 
-@pytest.mark.parametrize("seconds", [-1, None, "1", 1.5, True])
+@pytest.mark.parametrize("seconds", [-1, None, "1", float("nan"), True])
 def test_invalid_age_is_rejected(adapter, seconds):
     with pytest.raises((QueryError, SchemaError), match="seconds"):
         adapter.remove_stale_executors(seconds)

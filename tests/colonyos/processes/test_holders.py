@@ -183,7 +183,11 @@ def test_strict_calls_leave_running_processes_and_workflows_alone(adapter):
         adapter.remove_process_by_id(running.processid, strict=True)
     adapter.remove_process_by_id(waiting.processid, strict=True)
     adapter.mark_cancelled(cancelled.processid, strict=True)
-    assert [each.state for each in adapter.get_processes()] == [RUNNING, CANCELLED, WAITING]
+    assert {each.processid: each.state for each in adapter.get_processes()} == {
+        running.processid: RUNNING,
+        cancelled.processid: CANCELLED,
+        member: WAITING,
+    }
 
     adapter.assign_process(COLONY, "e")
     with pytest.raises(ProcessStateError, match="running"):
@@ -197,7 +201,7 @@ def test_strict_calls_leave_running_processes_and_workflows_alone(adapter):
 
 def test_check_workflow_rejects_what_add_workflow_does_and_writes_nothing(adapter):
     adapter.check_workflow(COLONY, WorkflowSpec(functionspecs=[spec(nodename="a")]))
-    for conditions in ({"cpu": "many"}, {"dependencies": ["a"]}):
+    for conditions in ({"mem": "x"}, {"dependencies": ["a"]}, {"locationname": "x" * 2000}):
         bad = WorkflowSpec(functionspecs=[spec(nodename="a", conditions=conditions)])
         with pytest.raises(SchemaError):
             adapter.check_workflow(COLONY, bad)

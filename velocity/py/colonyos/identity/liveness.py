@@ -7,6 +7,7 @@ from datetime import datetime
 from functools import partial
 
 from velocity._core.document import Document
+from velocity._core.errors import QueryError
 from velocity.py.colonyos.constants import RUNNING, UNREGISTERED, ZERO_TIME
 from velocity.py.colonyos.identity.executors import (
     REGISTERED,
@@ -17,7 +18,7 @@ from velocity.py.colonyos.identity.executors import (
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked_count
+from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked_int
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.types.identity import Executor
 
@@ -50,7 +51,7 @@ class Liveness(Store):
             raise
 
     def remove_stale_executors(
-        self, seconds: int, now: datetime | None = None, *, keep_busy: bool = False
+        self, seconds: float, now: datetime | None = None, *, keep_busy: bool = False
     ) -> list[Executor]:
         """Remove the executors whose last heartbeat is too old, as `remove_executor_by_name` does.
 
@@ -73,7 +74,11 @@ class Liveness(Store):
         """
         data = self._data
         moment = clock() if now is None else utc(now, "now")
-        oldest = after(moment, -checked_count(seconds, "seconds"))
+        if not isinstance(seconds, float):
+            checked_int(seconds, "seconds")
+        if not seconds >= 0:
+            raise QueryError(f"seconds must be a non-negative number, got {seconds}")
+        oldest = after(moment, -seconds)
         silent = {**REGISTERED, "lastheardfromtime": {"$gt": ZERO_TIME, "$lt": oldest}}
 
         def remove(id: str, step: Step) -> Document | None:

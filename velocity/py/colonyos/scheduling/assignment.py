@@ -94,15 +94,16 @@ class Assignment(ProcessQueue):
             cached.heartbeat.record(data, None)
             return None
         document = cached.claim.take((data.sequence.next(),))
-        if document is False:  # the first belongs to a graph
+        if document is False:  # the first belongs to a graph, or the claim has no plan yet
             document = self._atomically(partial(_assign, data, key, (cpu, memory, storage)))
-        else:
-            cached.heartbeat.record(data, document)
-            if approved and document is not None and was_removed(data, cached.heartbeat.executor):
-                # The removal may have looked for its processes before this claim.
-                own = {"_id": document.id, "statesequence": document["statesequence"]}
-                self._atomically(lambda step: requeue(step, data, own))
-                return None
+            if document is not None and data.unwritten is None:  # the step wrote the heartbeat
+                return process_of(data, document)
+        elif approved and document is not None and was_removed(data, cached.heartbeat.executor):
+            # The removal may have looked for its processes before this claim.
+            own = {"_id": document.id, "statesequence": document["statesequence"]}
+            self._atomically(lambda step: requeue(step, data, own))
+            return None
+        cached.heartbeat.record(data, document)
         return None if document is None else process_of(data, document)
 
     def _cache_executor(
@@ -138,7 +139,6 @@ def _assign(
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
     moment = now()
-    step.update("executors", executor.id, {"lastheardfromtime": moment})
     where = candidates(
         colony_name,
         executor["executortype"],
@@ -151,7 +151,10 @@ def _assign(
     )
     found = step.find_committed("processes", where, QUEUE_ORDER, 1)
     if not found:
+        step.rollback()
         return None
+    if data.unwritten is None:
+        step.update("executors", executor.id, {"lastheardfromtime": moment})
     process = found[0]
     taken = claimed(executor["executorid"], moment, data.sequence.next())
     step.update("processes", process.id, {**taken, **parents_output(step, process)})

@@ -12,6 +12,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.suggestions import did_you_mean
+from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
@@ -24,10 +25,12 @@ from velocity.py.colonyos.processes.lifecycle import (
     durations,
     require_found,
 )
+from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.store import (
     Data,
     Step,
     Store,
+    add_indexes,
     check_text,
     check_texts,
     checked,
@@ -40,6 +43,7 @@ from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSp
 from velocity.py.colonyos.workflows.function_statistics import count_call
 from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 from velocity.py.colonyos.workflows.graphs import graph_document, graph_of, put_graph_in_state
+from velocity.py.config.settings import Config
 
 
 class Workflows(Store):
@@ -96,8 +100,14 @@ class Workflows(Store):
         data = self._data
         check_text(colony_name, "colony_name")
         with self._begin() as step:
-            new_workflow(step, data, colony_name, workflowspec, "", "", None, now())
+            graph = new_workflow(step, data, colony_name, workflowspec, "", "", None, now())
+            processes = [step.get("processes", id) for id in graph.processids]
             step.rollback()
+        with VelocityDB(Config(storage_mode="memory-only")) as db:  # only a write checks index keys
+            trial = db.create_collection("processes")
+            add_indexes(trial, LAYOUTS["processes"].indexes)
+            for process in processes:
+                trial.insert(process.id, {**process.to_dict(), "waitforparents": False})
 
     def close_successful(
         self,
