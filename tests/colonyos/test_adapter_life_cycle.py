@@ -20,6 +20,7 @@ from velocity import (
     connect,
     serve,
 )
+from velocity.py import colonyos
 from velocity.py.colonyos import (
     FAILED,
     RUNNING,
@@ -32,7 +33,7 @@ from velocity.py.colonyos import (
     Process,
     User,
 )
-from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS
 
 METHODS = sorted(
     name
@@ -212,6 +213,33 @@ def test_attribute_state_follows_claim_by_another_client(tmp_path):
             }
             claims.mark_successful(id)
             assert [each.state for each in adds.get_attributes(id)] == [SUCCESS, SUCCESS]
+
+
+def test_client_of_a_server_submits_and_assigns(tmp_path):
+    with (
+        VelocityDB() as db,
+        serve(db, f"unix:{tmp_path}/socket") as server,
+        connect(*server.addresses) as client,
+    ):
+        adapter = ColonyOSAdapter(client)
+        adapter.add_executor(colonyos.Executor("e", "t", "e", "c"))
+        spec = FunctionSpec(nodename="n", conditions=Conditions("c", executortype="t"))
+        workflow = colonyos.WorkflowSpec(functionspecs=[spec])
+        adapter.add_cron(
+            colonyos.Cron("cron", colonyname="c", interval=9, workflowspec=workflow.to_json())
+        )
+        adapter.add_process(Process.create(spec))
+        adapter.add_workflow("c", workflow)
+        adapter.run_cron("cron")
+        for _ in range(3):
+            adapter.close_successful(adapter.assign_process("c", "e").processid, executor_id="e")
+        assert adapter.count_successful_processes() == 3
+
+
+def test_default_adapter_opens_the_collections_of_a_server():
+    with VelocityDB() as db:
+        ColonyOSAdapter(db, consistency=SITE_LEVELS).add_log("p", "c", "e", 0, "m")
+        assert ColonyOSAdapter(db).count_logs("c") == 1
 
 
 def test_adapter_on_closed_database_raises():

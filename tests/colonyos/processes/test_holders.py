@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 
 import pytest
@@ -146,11 +147,9 @@ def test_no_process_stays_with_an_executor_that_was_removed_during_its_claim(ada
         if number == 0:
             adapter.remove_executor_by_name(COLONY, "e name")
             return
-        try:
-            while adapter.assign_process(COLONY, "e", approved=True):
-                pass
-        except PermissionDeniedError:
-            return
+        with suppress(PermissionDeniedError):
+            for _ in range(scaled(100)):
+                adapter.assign_process(COLONY, "e", approved=True)
 
     for _ in range(scaled(100)):
         add(adapter)

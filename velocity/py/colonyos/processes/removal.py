@@ -40,7 +40,7 @@ class ProcessRemoval(Store):
                     raise NotFoundError(f"process {process_id!r} does not exist")
                 check_outside_graphs(process, "remove")
                 if process["state"] == RUNNING:
-                    raise ProcessStateError(f"cannot remove running process {process_id!r}")
+                    raise ProcessStateError(f"cannot remove a running process: {process_id!r}")
             remove_processes(run, {"_id": process_id})
 
         self._atomically(step)

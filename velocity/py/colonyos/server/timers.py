@@ -24,6 +24,7 @@ _log = logging.getLogger("velocity.colonyos")
 
 HEARTBEAT_PERIOD_MAX = 10.0  # seconds
 LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without being an outage
+RETENTION_BATCH = 500  # processes, graphs or log lines in one transaction
 LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
 
@@ -105,7 +106,9 @@ class _Timers:
             "stale executors": (settings.cleanup_period, self._remove_stale_executors),
         }
         if settings.retention is not None:
-            retain = partial(adapter.apply_retention_policy, settings.retention)
+            retain = partial(
+                adapter.apply_retention_policy, settings.retention, batch_size=RETENTION_BATCH
+            )
             on_leader["retention"] = settings.cleanup_period, retain
         return {
             "heartbeats": (self._heartbeat_period, self._beat),

@@ -33,7 +33,7 @@ from velocity.py.api.transaction import Transaction
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.serialization.json_kinds import wrong
-from velocity.py.colonyos.storage.collections import LAYOUTS, Index, Layout
+from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS, Index, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import is_node, sequence_of
 from velocity.py.config.settings import Config
@@ -209,10 +209,14 @@ class Store:
                 self._make_collection(name, layout)
 
     def _make_collection(self, name: str, layout: Layout) -> None:
+        level = layout.level
+        if name in SITE_LEVELS and name in self._db.list_collections():
+            found = self._db[name].consistency
+            level = found if found == SITE_LEVELS[name] else level  # as a server created it
         collection = self._db.create_collection(
             name,
             layout.schema(name),
-            consistency=self._levels.get(name, layout.level),
+            consistency=self._levels.get(name, level),
             if_not_exists=True,
             shard=layout.shard,
         )
