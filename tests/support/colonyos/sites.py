@@ -8,7 +8,8 @@ from http.client import HTTPConnection
 
 from bench.colonyos.client import Client, ErrorReply, Identity
 from support.waiting import DEADLINE
-from velocity.colonyos import Colony, Executor, User
+from velocity import Config
+from velocity.colonyos import Colony, ColonyOSAdapter, Executor, User
 from velocity.py.colonyos.server.application import serving
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
@@ -82,3 +83,10 @@ def status_of(site: Site, identity: Identity, type: str, /, **fields) -> int:
 def open_site(adapter, **settings) -> Iterator[Site]:
     with server_thread(adapter, **settings) as port, ExitStack() as stack:
         yield Site(adapter, port, stack)
+
+
+@contextmanager
+def memory_site() -> Iterator[Site]:
+    """A site with its own database, for a fixture that several tests share."""
+    with ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter, open_site(adapter) as site:
+        yield site

@@ -26,7 +26,7 @@ def add_colony(request: Request, _: None) -> Colony:
 
 @messages.add("removecolonymsg", Role.SERVER_OWNER, COLONY)
 def remove_colony(request: Request, name: str) -> None:
-    request.adapter.remove_colony_by_name(name)
+    request.adapter.remove_colony_by_name(name, blueprints=True)
 
 
 @messages.add("getcoloniesmsg", Role.SERVER_OWNER, SERVER)
