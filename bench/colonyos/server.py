@@ -13,12 +13,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-USER = "postgres"  # the server cannot run as root; its package creates this user
+USER = "postgres"
+WAIT = "600"  # seconds for the server to start or stop
 
 
 def programs() -> Path:
     """Return the directory of the server's programs. Raise ImportError if there is none."""
-    places = [*glob.glob("/usr/lib/postgresql/*/bin")]
+    places = [os.path.dirname(each) for each in glob.glob("/usr/lib/postgresql/*/bin/initdb")]
     if found := shutil.which("initdb"):
         places.append(os.path.dirname(os.path.realpath(found)))
     if not places:
@@ -27,7 +28,8 @@ def programs() -> Path:
 
 
 def _major_version(place: str) -> int:
-    return int(Path(place).parts[-2]) if "postgresql/" in place else 0
+    name = Path(place).parent.name
+    return int(name) if name.isdigit() else 0
 
 
 def version() -> str:
@@ -45,30 +47,36 @@ def running(directory: Path) -> Iterator[str]:
         user = _owner(directory, sockets)
         settings = {"stdout": subprocess.DEVNULL, "check": True, **user}
         data = directory / "data"
-        subprocess.run(
-            [bin / "initdb", "-D", data, "-U", USER, "-A", "trust", "-E", "UTF8", "--locale", "C"],
-            **settings,
-        )
+        initial = ["-U", USER, "-A", "trust", "-E", "UTF8", "--locale", "C", "--no-sync"]
+        subprocess.run([bin / "initdb", "-D", data, *initial], **settings)
         options = f"-c listen_addresses='' -c unix_socket_directories='{sockets}'"
         log = directory / "log"
         subprocess.run(
-            [bin / "pg_ctl", "-D", data, "-l", log, "-o", options, "-w", "start"], **settings
+            [bin / "pg_ctl", "-D", data, "-l", log, "-o", options, "-t", WAIT, "start"], **settings
         )
         try:
             yield f"host={sockets} user={USER} dbname=postgres"
         finally:
-            subprocess.run([bin / "pg_ctl", "-D", data, "-m", "fast", "-w", "stop"], **settings)
+            subprocess.run(
+                [bin / "pg_ctl", "-D", data, "-m", "fast", "-t", WAIT, "stop"], **settings
+            )
 
 
 def _owner(*directories: str | Path) -> dict[str, object]:
-    """As root, give the directories to USER and return the subprocess options to run as USER."""
+    """As root, hand the directories to another account and return its subprocess options.
+
+    The server cannot run as root. Debian's package creates an account for it, but conda's does not.
+    """
     if os.geteuid() != 0:
         return {}
-    account = pwd.getpwnam(USER)
+    try:
+        account = pwd.getpwnam(USER)
+    except KeyError:
+        account = pwd.getpwnam("nobody")
     for directory in directories:
         os.chown(directory, account.pw_uid, account.pw_gid)
         parent = Path(directory).parent
-        while parent != parent.parent:  # USER must be able to traverse every ancestor
+        while parent != parent.parent:  # the account must be able to traverse every ancestor
             parent.chmod(parent.stat().st_mode | 0o011)
             parent = parent.parent
     return {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": [], "cwd": "/"}

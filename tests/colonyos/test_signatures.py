@@ -242,6 +242,7 @@ add_child(process_graph_id, parent_process_id, child_process_id, process, execut
 draw_process_graph(process_graph_id) -> ProcessGraph | None
 pause_assignments(colony_name); resume_assignments(colony_name)
 are_assignments_paused(colony_name) -> bool
+load(objects, *, last_sequencenr=0) -> int
 cancel_process_graph(process_graph_id); handle_timeouts(now=None) -> int
 time_out_processes(now=None) -> list[Process]
 pack_generator(generator_id, arg); run_generators(now=None) -> list[ProcessGraph]

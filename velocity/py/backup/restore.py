@@ -13,7 +13,7 @@ import os
 import shutil
 import stat
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
@@ -80,12 +80,31 @@ def fill(target: str, chain: Chain, progress: Progress | None) -> int:
     """
     last = chain[-1][1].summary
     documents: int = last["documents"]
-    if not is_done(target, last["id"]):
-        documents = _build(chain, os.path.join(target, WORK), progress)
-        _move_up(target, last["id"])
+
+    def build(path: str) -> None:
+        nonlocal documents
+        documents = _build(chain, path, progress)
+
+    install(target, last["id"], build)
+    return documents
+
+
+def install(target: str, id: bytes, build: Callable[[str], None]) -> None:
+    """Have `build` create a database in a subdirectory, and move its files into the target.
+
+    `id` identifies the contents, as in `is_done`. The caller must be inside `new_directory`.
+    """
+    if not is_done(target, id):
+        build(os.path.join(target, WORK))
+        _move_up(target, id)
     _remove(target, WORK)
     _remove(target, STATE)
-    return documents
+
+
+def is_unfinished(target: str) -> bool:
+    """Whether `install` is running in a directory, or was killed before the database was there."""
+    work, manifest = os.path.join(target, WORK), os.path.join(target, "MANIFEST")
+    return os.path.exists(work) and not os.path.exists(manifest)
 
 
 def _check_chain(chain: Chain) -> None:

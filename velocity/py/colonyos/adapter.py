@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.colonyos.admin.loading import Loading
 from velocity.py.colonyos.admin.retention import Retention
 from velocity.py.colonyos.admin.security import Security
 from velocity.py.colonyos.automation.cron_runs import CronRuns
@@ -76,6 +77,7 @@ class ColonyOSAdapter(
     Pauses,
     Timeouts,
     Security,
+    Loading,
 ):
     """The ColonyOS database interface, implemented on VelocityDB.
 

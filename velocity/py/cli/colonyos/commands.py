@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity.py.cli.colonyos import serving
+from velocity.py.cli.colonyos import importing, serving
 from velocity.py.cli.common.options import add_command
 
 
@@ -18,3 +18,4 @@ def add_commands(commands: Any) -> None:
     )
     actions = parser.add_commands("action", help="the action to run")
     serving.add_action(actions)
+    importing.add_action(actions)

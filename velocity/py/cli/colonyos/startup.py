@@ -10,6 +10,7 @@ from pathlib import Path
 
 from velocity._core.errors import UnavailableError
 from velocity.py.api.database import VelocityDB
+from velocity.py.backup.restore import is_unfinished
 from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
@@ -85,6 +86,11 @@ def _config(options: argparse.Namespace) -> Config:
         raise InputError("a ColonyOS server requires a data directory, got memory-only mode")
     if config.read_only or config.share:
         raise InputError("a ColonyOS server must own its directory. Remove read_only and share")
+    if is_unfinished(str(config.data_dir)):
+        raise InputError(
+            f"{config.data_dir} holds an unfinished import or restore. Run that command again, or "
+            "remove the directory"
+        )
     if mode is not StorageMode.PERSISTENT and not config.sync_writes and config.cluster is None:
         warn(
             options,

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from typing import IO, TextIO
 
 from tqdm import tqdm
 
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.redaction import redacted
+
+LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
 
 
 def standard_input() -> TextIO:
@@ -59,3 +62,41 @@ class Progress:
         self.show(count)
         self._bar.leave = True
         self._bar.close()
+
+
+class Phases:
+    """Shows a progress bar for each phase on a terminal, and otherwise a line now and then."""
+
+    def __init__(self) -> None:
+        self._label, self._count = "", 0
+        self._bar: Progress | None = None
+        self._line_due = 0.0
+        self._line = self._printed = ""
+
+    @property
+    def has_started(self) -> bool:
+        return self._bar is not None
+
+    def close(self) -> None:
+        if self._bar is not None:
+            self._print_line()
+            self._bar.end(self._count)
+
+    def _print_line(self) -> None:
+        if self._line != self._printed and not sys.stderr.isatty():
+            self._printed, self._line_due = self._line, time.monotonic() + LINE_INTERVAL
+            print_notice(self._line)
+
+    def show(self, label: str, count: int, total: int | None, has_line: bool = True) -> None:
+        """Show the progress of a phase. A new label ends the previous phase."""
+        if self._bar is None or label != self._label:
+            self.close()
+            self._line_due = 0.0
+            self._label, self._bar = label, Progress(label, total)
+        if has_line:
+            self._line = f"{label}: {count:,}" + ("" if total is None else f" of {total:,}")
+        if time.monotonic() >= self._line_due:
+            self._print_line()
+        self._count = count
+        self._bar.resize(total)
+        self._bar.show(count)

@@ -6,9 +6,7 @@ import argparse
 import logging
 import os
 import signal
-import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import Any
@@ -17,7 +15,7 @@ from velocity._core.errors import ConfigError, ConflictError, DatabaseLockedErro
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.console import Progress, print_notice
+from velocity.py.cli.common.console import Phases, print_notice
 from velocity.py.cli.common.database import MONGODB, check_exists, connect_with, through_owner
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted
@@ -27,8 +25,6 @@ from velocity.py.copying import endpoints
 from velocity.py.copying.copy import copy
 from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
-
-LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
 
 _TLS = "tls_ca", "tls_cert", "tls_key"
 _PLACES = "data directory, HOST:PORT, unix:PATH or URL"
@@ -125,7 +121,7 @@ def _copy(
                 overwrite=options.overwrite,
                 follow=options.follow,
                 stop=stop,
-                progress=display.show,
+                progress=display.update,
             )
     except BaseException as error:
         if display.has_started or not isinstance(error, (ConfigError, NotFoundError)):
@@ -209,44 +205,15 @@ def _printing_warnings() -> Iterator[None]:
         logger.removeHandler(printer)
 
 
-class _Display:
-    """Shows a progress bar for each phase on a terminal, and otherwise a line now and then."""
+class _Display(Phases):
+    """Shows the progress of a copy, and when it has caught up."""
 
-    def __init__(self) -> None:
-        self._label, self._count = "", 0
-        self._bar: Progress | None = None
-        self._is_ready = False
-        self._line_due = 0.0
-        self._line = self._printed = ""
+    _is_ready = False
 
-    @property
-    def has_started(self) -> bool:
-        return self._bar is not None
-
-    def close(self) -> None:
-        if self._bar is not None:
-            self._print_line()
-            self._bar.end(self._count)
-
-    def _print_line(self) -> None:
-        if self._line != self._printed and not sys.stderr.isatty():
-            self._printed, self._line_due = self._line, time.monotonic() + LINE_INTERVAL
-            print_notice(self._line)
-
-    def show(self, state: CopyProgress) -> None:
+    def update(self, state: CopyProgress) -> None:
         label = f"{state.phase} {state.collection or 'changes'}"
-        if self._bar is None or label != self._label:
-            self.close()
-            self._line_due = 0.0
-            self._label, self._bar = label, Progress(label, state.total)
-        if state.collection is not None or state.documents:
-            total = "" if state.total is None else f" of {state.total:,}"
-            self._line = f"{label}: {state.documents:,}{total}"
-        if time.monotonic() >= self._line_due:
-            self._print_line()
-        self._count = state.documents
-        self._bar.resize(state.total)
-        self._bar.show(state.documents)
+        has_line = state.collection is not None or state.documents > 0
+        self.show(label, state.documents, state.total, has_line)
         if state.phase != "following":
             self._is_ready = False
         elif state.caught_up and not self._is_ready:

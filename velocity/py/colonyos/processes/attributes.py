@@ -69,7 +69,7 @@ class Attributes(Store):
             _insert(run, attribute, id, {**fields, "statesequence": ~process["statesequence"]})
 
         if executor_id is None:
-            fields["statesequence"] = _state_mark(data, target)
+            fields["statesequence"] = state_mark(data, target)
             insert_once(data.attributes, id, fields, _what(attribute))
         else:
             self._atomically(partial(step, executor_id))
@@ -85,7 +85,7 @@ class Attributes(Store):
         added = now()
         given = checked(attributes, list, "attributes")
         made = [attribute_document(data, each, added) for each in given]
-        marks = {id: _state_mark(data, id) for id in {each.targetid for each in given}}
+        marks = {id: state_mark(data, id) for id in {each.targetid for each in given}}
         for _, fields in made:
             fields["statesequence"] = marks[fields["targetid"]]
 
@@ -193,7 +193,7 @@ class Attributes(Store):
         check_text(process_id, "process_id")
         data.attributes.update_where(
             {"targetid": process_id},
-            {"state": checked_int(state, "state"), "statesequence": _state_mark(data, process_id)},
+            {"state": checked_int(state, "state"), "statesequence": state_mark(data, process_id)},
         )
 
     def remove_attribute_by_id(self, attribute_id: str) -> None:
@@ -325,7 +325,7 @@ def _insert(step: Step, attribute: Attribute, id: str, fields: dict[str, Any]) -
     step.insert("attributes", id, fields)
 
 
-def _state_mark(data: Data, target_id: str) -> int:
+def state_mark(data: Data, target_id: str) -> int:
     """Return the `statesequence` for an attribute whose state is being set."""
     process = document_by_id(data.processes, target_id)
     return _NEW_PROCESS if process is None else ~process["statesequence"]

@@ -50,8 +50,7 @@ class Sequence:
         with self._lock:
             if self._next == self._end:
                 if counter(self._counters, _NODES):  # such as a restored backup of a cluster
-                    floor = {"$max": {"count": _microseconds() << _NODE_BITS}}
-                    self._counters.find_one_and_update({"_id": _ID}, floor, upsert=True)
+                    raise_counter(self._counters, _ID, _microseconds() << _NODE_BITS)
                 self._end = add_to_counter(self._counters, _ID, BLOCK)
                 self._next = self._end - BLOCK
             first = self._next + 1
@@ -108,6 +107,11 @@ def add_to_counter(counters: Collection, id: str, amount: int) -> int:
     assert counted is not None
     total: int = counted["count"]
     return total
+
+
+def raise_counter(counters: Collection, id: str, least: int) -> None:
+    """Set a stored counter to `least`, unless it is higher."""
+    counters.find_one_and_update({"_id": id}, {"$max": {"count": least}}, upsert=True)
 
 
 def counter(counters: Collection, id: str) -> int:

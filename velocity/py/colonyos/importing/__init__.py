@@ -1,0 +1,1 @@
+"""Imports a site from the PostgreSQL database of a ColonyOS server."""
