@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import pytest
-
-from bench.colonyos.client import ErrorReply
 from support.colonyos.blueprints import blueprint, definition
+from support.colonyos.sites import status_of
 
 WEB = {"namespace": "dev", "name": "web"}
 
@@ -18,12 +16,6 @@ def define(site, owner=None, **arguments):
 def add(site, *arguments, **keywords):
     sent = blueprint(*arguments, **keywords).to_dict()
     return site.call(site.user, "addblueprint", blueprint=sent)
-
-
-def status_of(site, identity, type, **fields):
-    with pytest.raises(ErrorReply) as error:
-        site.call(identity, type, **fields)
-    return error.value.status
 
 
 def test_definition_life_cycle(site):
