@@ -6,13 +6,12 @@ import pytest
 
 from bench.colonyos.client import Identity
 from support.colonyos.sites import COLONY, spec, status_of
-from velocity import __version__
 
 
 def test_the_server_describes_itself(site):
     version = site.call(Identity(), "version")
     assert version["msgtype"] == "versionmsg"
-    assert __version__ in version["buildversion"]
+    assert version["buildversion"].startswith("velocitydb-")
     [backend] = site.call(Identity(), "getserverinfo")["backends"]
     assert (backend["type"], backend["host"], backend["tls"]) == ("http", "127.0.0.1", False)
     cluster = site.call(site.server_owner, "getcluster")

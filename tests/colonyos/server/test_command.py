@@ -20,7 +20,7 @@ from support.certificates import Authority
 from support.colonyos.programs import Server, add_colony, node_flags, three_servers
 from support.colonyos.sites import COLONY, spec
 from support.waiting import DEADLINE, eventually, receive
-from velocity import Config
+from velocity import Config, __version__
 from velocity.py.cli import main
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.server_key import KEY_FILE
@@ -44,6 +44,7 @@ def test_first_start_and_restart(tmp_path):
         owner = Identity(key.read_text().strip())
         assert (key, owner.id) == (directory / KEY_FILE, server.ready["server_id"])
         add_colony(server.connect(), owner)
+        assert __version__ in server.connect().call(owner, "version")["buildversion"]
         assert main(["backup", "--connect", *server.ready["addresses"], f"{tmp_path}/b.vdb"]) == 0
         log = server.stop()
     assert f"COLONIES_SERVER_PORT={server.port} " in log and f"$(cat {key})" in log

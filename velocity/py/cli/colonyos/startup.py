@@ -8,6 +8,7 @@ import shlex
 from dataclasses import replace
 from pathlib import Path
 
+from velocity import __version__
 from velocity._core.errors import UnavailableError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.restore import is_unfinished
@@ -33,7 +34,7 @@ from velocity.py.wire.addresses import Address, host_and_port
 
 def run_server(options: argparse.Namespace) -> int:
     proposed_id, files = read_server_id(), read_certificate(options)
-    settings = read_settings(options, tls=files is not None)
+    settings = replace(read_settings(options, tls=files is not None), version=__version__)
     _check_tls(options, settings)
     config = _config(options)
     certificate = None if files is None else Certificate(*files, "ColonyOS API")

@@ -10,6 +10,7 @@ from datetime import timezone, tzinfo
 class ServerSettings:
     """Times are in seconds."""
 
+    version: str = ""  # of VelocityDB, as reported to clients
     host: str = "127.0.0.1"
     port: int = 50080
     tls: bool = False

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity import __version__
 from velocity._core.errors import ConfigError
 from velocity.py.colonyos.server.access import SERVER, MessageTable, Request, Role
 from velocity.py.colonyos.server.messages.identities import checked_id
@@ -13,19 +12,17 @@ from velocity.py.wire.addresses import address_of
 
 messages = MessageTable()
 
-_BUILD = {"buildversion": f"velocitydb-{__version__}", "buildtime": ""}
-
 
 @messages.add("versionmsg", Role.ANYONE, SERVER)
 def version(request: Request, _: None) -> dict[str, Any]:
-    return {**_BUILD, "msgtype": "versionmsg"}
+    return {**_build(request), "msgtype": "versionmsg"}
 
 
 @messages.add("getserverinfomsg", Role.ANYONE, SERVER)
 def get_server_info(request: Request, _: None) -> dict[str, Any]:
     settings = request.context.settings
     backend = {"type": "http", "host": settings.host, "port": settings.port, "tls": settings.tls}
-    return {**_BUILD, "backends": [{**backend, "insecure": not settings.tls}]}
+    return {**_build(request), "backends": [{**backend, "insecure": not settings.tls}]}
 
 
 @messages.add("getstatisticsmsg", Role.SERVER_OWNER, SERVER)
@@ -69,6 +66,10 @@ def get_cluster(request: Request, _: None) -> dict[str, Any]:
 def change_server_id(request: Request, _: None) -> dict[str, Any]:
     request.adapter.set_server_id(request.caller, checked_id(request.text("serverid"), "serverid"))
     return request.values
+
+
+def _build(request: Request) -> dict[str, str]:
+    return {"buildversion": f"velocitydb-{request.context.settings.version}", "buildtime": ""}
 
 
 def _node(name: str, host: str, peer_port: int = 0, api_port: int = 0) -> dict[str, Any]:
