@@ -44,3 +44,5 @@ def _add_gauges(metrics: ServerMetrics, context: Context, connections: Connectio
     add("connections", "Number of open connections.", lambda: len(connections))
     add("pending_calls", "Number of queued or running calls.", lambda: context.workers.pending)
     add("waiting_executors", "Number of open long polls.", lambda: len(context.long_polls))
+    add("subscriptions", "Number of open subscriptions.", lambda: len(context.subscribers))
+    add("channel_bytes", "Bytes that channels hold in memory.", context.channels.size)

@@ -9,8 +9,10 @@ from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.pauses import PAUSED
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.waiting.assigner import Assigner
+from velocity.py.colonyos.server.waiting.channels import Channels
 from velocity.py.colonyos.server.waiting.feed import Feed
 from velocity.py.colonyos.server.waiting.returns import Returns
+from velocity.py.colonyos.server.waiting.subscriptions import Subscriptions
 from velocity.py.colonyos.server.waiting.waits import Waits
 from velocity.py.colonyos.server.workers import Workers
 
@@ -25,10 +27,15 @@ class Context:
         self.feeds = (processes, pauses)
         self.long_polls = Waits("waiting executors", settings.long_polls_max)
         self.assigner = Assigner(adapter, workers, returns, processes, pauses, self.long_polls)
+        self.new_sockets = Waits("WebSockets without a request", settings.new_sockets_max)
+        self.subscribers = Waits("subscriptions", settings.subscriptions_max)
+        self.subscriptions = Subscriptions(processes)
+        self.channels = Channels(adapter, workers, processes, settings.channel_bytes_max)
 
     def stop_waiting(self) -> None:
         """End all long polls and subscriptions, and reject new ones. Shutdown begins with this."""
-        self.long_polls.stop()
+        for waits in (self.long_polls, self.new_sockets, self.subscribers):
+            waits.stop()
 
 
 @asynccontextmanager

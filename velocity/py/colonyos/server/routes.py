@@ -23,6 +23,7 @@ from velocity.py.colonyos.server.responses import (
     refusal,
     response_of,
 )
+from velocity.py.colonyos.server.websocket import WebSockets
 from velocity.py.monitoring.probes import failure_reason
 
 _log = logging.getLogger("velocity.colonyos")
@@ -37,6 +38,7 @@ class Routes:
         self._probe: asyncio.Future[str | None] | None = None
         self._routes: dict[str, dict[str, Route]] = {
             "/api": {"POST": self._api},
+            "/pubsub": {"GET": WebSockets(context).handle},
             "/health": {"GET": self._health, "HEAD": self._health},
         }
         metrics.add_gauge(

@@ -32,4 +32,5 @@ class ServerSettings:
     shutdown_timeout: float = 20.0  # for the requests in flight
     long_polls_max: int = 10_000
     subscriptions_max: int = 4000
+    new_sockets_max: int = 1024  # WebSockets that have not sent a request
     channel_bytes_max: int = 512 << 20

@@ -6,6 +6,7 @@ from velocity.py.colonyos.server.messages import (
     assignments,
     attributes,
     blueprints,
+    channels,
     colonies,
     crons,
     executors,
@@ -17,6 +18,7 @@ from velocity.py.colonyos.server.messages import (
     processes,
     servers,
     snapshots,
+    subscriptions,
     users,
     workflows,
 )
@@ -25,6 +27,7 @@ MESSAGE_TYPES = {
     **assignments.messages,
     **attributes.messages,
     **blueprints.messages,
+    **channels.messages,
     **colonies.messages,
     **crons.messages,
     **executors.messages,
@@ -36,6 +39,7 @@ MESSAGE_TYPES = {
     **processes.messages,
     **servers.messages,
     **snapshots.messages,
+    **subscriptions.messages,
     **users.messages,
     **workflows.messages,
 }

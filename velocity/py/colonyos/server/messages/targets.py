@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from operator import itemgetter
+
+from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.server.access import Request, Target, existing
 from velocity.py.colonyos.server.protocol.errors import access_denied
+from velocity.py.colonyos.storage.store import document_by_id
 from velocity.py.colonyos.types.process import Process
 
 
@@ -19,6 +23,14 @@ def colony_of_process(process: Process) -> str:
 PROCESS = Target(
     lambda request: load_process(request, request.text("processid")), colony_of_process
 )
+
+
+def _load_document(request: Request) -> Document:
+    id = request.text("processid")
+    return existing(document_by_id(request.adapter._data.processes, id), "process", id)
+
+
+PROCESS_DOCUMENT = Target(_load_document, itemgetter("colonyname"))
 
 
 def require_holder(request: Request, process: Process) -> None:

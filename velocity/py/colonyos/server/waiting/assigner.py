@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from velocity._core.document import Document
+from velocity._core.errors import StorageError
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.long_polls import (
     Profile,
@@ -62,6 +63,7 @@ class Assigner:
     ) -> None:
         self._adapter, self._workers, self._returns = adapter, workers, returns
         self._feeds, self._waits = (processes, pauses), waits
+        self._loop = asyncio.get_running_loop()
         self._pools: dict[PoolKey, Pool] = {}
         self._mark = object()  # replaced whenever a process may have become available
         is_listening, catch_up = self._is_listening, self._catch_up
@@ -105,13 +107,17 @@ class Assigner:
         if not poll.is_connected():
             raise _nothing(is_paused=False)
         adapter, colony, id, mark = self._adapter, poll.colony, poll.executor_id, self._mark
-        process = adapter.assign_process(colony, id, poll.cpu, poll.memory, approved=True)
+        try:
+            process = adapter.assign_process(colony, id, poll.cpu, poll.memory, approved=True)
+        except StorageError:  # others may have seen a claim that a failed sync has rolled back
+            self._loop.call_soon_threadsafe(self._catch_up)
+            raise
         if process is not None:
             return Revocable(process, partial(self._returns.put_back, process))
         return _Miss(profile_of(adapter, colony, id), adapter.are_assignments_paused(colony), mark)
 
     async def _wait(self, poll: Poll, miss: _Miss) -> Process:
-        with self._waits.open(poll.colony, poll.executor_id, poll.seconds) as wait:
+        with self._waits.open(poll.seconds, poll.colony, poll.executor_id) as wait:
             while isinstance(found := await self._wait_in_pool(poll, miss, wait), _Miss):
                 miss = found
             return found

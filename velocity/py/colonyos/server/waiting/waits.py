@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from http import HTTPStatus
 
 from velocity.py.colonyos.server.protocol.errors import RequestError
-from velocity.py.colonyos.server.waiting.quota import Quota
+from velocity.py.colonyos.server.waiting.quota import Owner, Quota
 
 
 class Wait:
@@ -39,28 +39,28 @@ class Waits:
     def __init__(self, what: str, limit: int) -> None:
         self.is_stopped = False
         self._quota = Quota(what, limit)
-        self._callers: dict[Wait, tuple[str, str]] = {}
+        self._callers: dict[Wait, Owner] = {}
 
     def __len__(self) -> int:
         return len(self._callers)
 
     def callers(self) -> set[tuple[str, str]]:
         """Return the colony name and the id of each caller that is waiting."""
-        return set(self._callers.values())
+        return {(colony, caller) for colony, caller in self._callers.values()}
 
     @contextmanager
-    def open(self, colony: str, caller: str, seconds: float) -> Iterator[Wait]:
+    def open(self, seconds: float, *owner: str) -> Iterator[Wait]:
         """Raises RequestError at the limit, or after stop()."""
         self.check_running()
-        self._quota.take(colony, caller)
+        self._quota.take(owner)
         wait = Wait()
-        self._callers[wait] = (colony, caller)
+        self._callers[wait] = owner
         timer = asyncio.get_running_loop().call_later(seconds, wait.end)
         try:
             yield wait
         finally:
             timer.cancel()
-            self._quota.release(*self._callers.pop(wait))
+            self._quota.release(self._callers.pop(wait))
 
     def check_running(self) -> None:
         if self.is_stopped:
