@@ -16,15 +16,16 @@ import pytest
 
 pytest.importorskip("pysyncobj")
 
+import aiohttp  # noqa: E402
 
-from bench.colonyos.client import ErrorReply, Identity  # noqa: E402
+from bench.colonyos.client import ErrorReply, Identity, result_of  # noqa: E402
 from support.cluster.deployment import VELOCITY, tls_flags  # noqa: E402
 from support.colonyos.clustered_site import ClusteredSite, start_site  # noqa: E402
 from support.colonyos.failover_load import Load, check, workflow  # noqa: E402
 from support.colonyos.programs import Server, add_colony, environment  # noqa: E402
 from support.colonyos.sites import COLONY, spec  # noqa: E402
-from support.waiting import DEADLINE, attempts, eventually  # noqa: E402
-from velocity.colonyos import SUCCESS, UNREGISTERED  # noqa: E402
+from support.waiting import DEADLINE, attempts, eventually, run_async  # noqa: E402
+from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED  # noqa: E402
 from velocity.py.colonyos.server.workers import THREADS  # noqa: E402
 
 pytestmark = pytest.mark.slow
@@ -132,7 +133,7 @@ def begin_poll(site, client, name, executor) -> None:
 
 
 @pytest.mark.parametrize(("waits", "writes"), [("n1", "n2"), ("n2", "n3"), ("n3", "n1")])
-def test_write_wakes_a_waiter_at_another_server(healthy, waits, writes):
+def test_write_wakes_a_waiter_and_a_subscriber_at_other_servers(healthy, waits, writes):
     executor = healthy.add_executor(f"waiter-{waits}", waits)
     submit = writes, healthy.user, "submitfuncspec"
     with healthy.client(waits) as client:
@@ -147,6 +148,19 @@ def test_write_wakes_a_waiter_at_another_server(healthy, waits, writes):
         begin_poll(healthy, client, waits, executor)
         healthy.call_at(writes, healthy.owner, "resumeassignments", **HERE)
         assert client.receive()["processid"] == held
+
+    async def subscribe():
+        async with aiohttp.ClientSession() as session:
+            socket = await session.ws_connect(f"http://127.0.0.1:{healthy.ports[waits]}/pubsub")
+            for state in (SUCCESS, RUNNING):  # the reply to the second shows that both have arrived
+                fields = {"processid": id, "state": state, "timeout": DEADLINE, **HERE}
+                await socket.send_str(healthy.user.envelope("subscribeprocess", **fields).decode())
+            assert result_of((await socket.receive()).data)["state"] == RUNNING
+            healthy.call_at(writes, executor, "closesuccessful", processid=id, out=["done"])
+            assert result_of((await socket.receive()).data)["out"] == ["done"]
+            await socket.close()
+
+    run_async(subscribe())
 
 
 def test_administration(healthy, tmp_path):
