@@ -120,6 +120,7 @@ nav:
           - operations/cluster-maintenance.md
           - operations/cluster-recovery.md
       - sharding.md
+      - colonyos.md
       - operations/security.md
       - operations/upgrading.md
       - operations/performance.md
