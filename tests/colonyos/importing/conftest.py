@@ -11,6 +11,7 @@ from urllib.parse import quote
 import pytest
 
 from bench.colonyos import schema, server
+from support.backends import EMBEDDED
 from support.colonyos.site_objects import at, site
 from support.colonyos.site_rows import insert
 
@@ -33,6 +34,13 @@ class Database:
         with self.connect() as connection:
             for each in statements:
                 connection.execute(each)
+
+
+@pytest.fixture
+def backend(backend):
+    if backend is not EMBEDDED:
+        pytest.skip("the import writes to its own data directory")
+    return backend
 
 
 @pytest.fixture(scope="session")

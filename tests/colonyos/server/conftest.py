@@ -6,8 +6,17 @@ from importlib.util import find_spec
 
 import pytest
 
+from support.backends import EMBEDDED
+
 if not all(map(find_spec, ["aiohttp", "coincurve"])):  # they have no wheels for the newest Pythons
     collect_ignore_glob = ["test_*.py"]
+
+
+@pytest.fixture
+def backend(backend):
+    if backend is not EMBEDDED:
+        pytest.skip("the server opens its own data directory")
+    return backend
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.workers import THREADS
 
-VERSION = Identity().envelope("version")
+VERSION = Identity("01" * 32).envelope("version")  # test ids must be the same in every worker
 
 
 @pytest.fixture(autouse=True)
