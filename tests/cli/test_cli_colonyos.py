@@ -119,7 +119,7 @@ def failure_of(capsys, *flags, code=2):
         ("TZ=../x", "", "TZ must be a time zone"),
         ("TLS=true", "", "COLONIES_TLS=true requires COLONIES_TLSCERT"),
         ("TLSCERT=c", "", "the certificate has no key"),
-        ("TLSCERT=absent.pem TLSKEY=absent.key", "", "absent.pem: No such file"),
+        ("TLSCERT=absent.pem TLSKEY=absent.key", "", "cannot read absent.pem: No such file"),
         ("TLS=false", "--host 0.0.0.0", "0.0.0.0 is not a loopback address and requires TLS"),
         ("", "--tls-cert c --tls-key k", "pass --api-tls-cert and --api-tls-key"),
         ("", "--peer n2=127.0.0.1:1", "require --node-id"),

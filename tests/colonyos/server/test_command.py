@@ -20,7 +20,7 @@ from support.certificates import Authority
 from support.colonyos.programs import Server, add_colony, node_flags, three_servers
 from support.colonyos.sites import COLONY, spec
 from support.waiting import DEADLINE, eventually, receive
-from velocity import Config, __version__
+from velocity import Config, __version__, connect
 from velocity.py.cli import main
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.server_key import KEY_FILE
@@ -46,6 +46,10 @@ def test_first_start_and_restart(tmp_path):
         add_colony(server.connect(), owner)
         assert __version__ in server.connect().call(owner, "version")["buildversion"]
         assert main(["backup", "--connect", *server.ready["addresses"], f"{tmp_path}/b.vdb"]) == 0
+        with connect(*server.ready["addresses"]) as db:  # how the manual replaces a lost key
+            site, new = ColonyOSAdapter(db), Identity()
+            site.set_server_id(site.get_server_id(), new.id)
+            server.connect().call(new, "changeserverid", serverid=owner.id)
         log = server.stop()
     assert f"COLONIES_SERVER_PORT={server.port} " in log and f"$(cat {key})" in log
     assert owner.key not in log + str(server.ready)
@@ -62,6 +66,7 @@ def test_a_directory_of_the_adapter_is_served_once_it_is_unlocked(tmp_path):
     with ColonyOSAdapter(Config(tmp_path)), Server(tmp_path) as refused:
         (line,) = refused.stderr.read().splitlines()
         assert refused.returncode != 0 and "Stop that process" in line
+        assert f"process {os.getpid()}" in line and "share" not in line.replace(str(tmp_path), "")
         assert not list(tmp_path.glob("*key*"))
     with Server(tmp_path) as server:
         assert server.ready["key_file"]
@@ -163,3 +168,6 @@ def test_a_node_without_a_majority_waits_and_can_be_stopped(tmp_path):
         assert "waiting for the cluster" in server.stderr.readline()
         server.stop()
         assert server.stdout.read() == ""
+    with Server(tmp_path / "n1") as single:
+        assert "directory of a cluster node. Pass its --node-id" in single.stderr.read()
+        assert single.returncode == 2

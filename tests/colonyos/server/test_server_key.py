@@ -42,6 +42,12 @@ def test_an_existing_key_is_used_and_never_replaced(adapter, tmp_path):
     assert establish_server_id(adapter, tmp_path, None) == (owner.id, False)
 
 
+def test_a_key_may_have_a_byte_order_mark_and_crlf(adapter, tmp_path):
+    owner = Identity()
+    (tmp_path / KEY_FILE).write_bytes(f"{owner.key}\r\n".encode("utf-8-sig"))
+    assert establish_server_id(adapter, tmp_path, None) == (owner.id, False)
+
+
 def test_a_key_whose_id_has_lost_is_removed(adapter, tmp_path):
     (tmp_path / CANDIDATE_FILE).write_text(Identity().key)
     adapter.set_server_id("", winner := Identity().id)

@@ -116,9 +116,22 @@ def load_context(files: Files, server: bool, check_hostname: bool) -> ssl.SSLCon
     if server:  # clients send no close_notify
         context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
     _read(files)  # OpenSSL does not report which file is unreadable
-    _use("ca", files.ca, context.load_verify_locations, files.ca)
-    _use("key", files.key, context.load_cert_chain, files.cert, files.key, _no_password)
+    _use("tls.ca", files.ca, context.load_verify_locations, files.ca)
+    _use("tls.key", files.key, _load_chain, context, files.cert, files.key, cert="tls.cert")
     return context
+
+
+def load_https_context(cert: str, key: str, server: str) -> ssl.SSLContext:
+    """Return a context that requires no client certificate. Raises ConfigError for `server`."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    for path in (cert, key):
+        _use(server, path, _read_file, path)
+    _use(server, key, _load_chain, context, cert, key, cert=cert)
+    return context
+
+
+def _load_chain(context: ssl.SSLContext, cert: str, key: str) -> None:
+    context.load_cert_chain(cert, key, _no_password)
 
 
 def _contents(files: Files) -> list[bytes] | str:
@@ -130,7 +143,7 @@ def _contents(files: Files) -> list[bytes] | str:
 
 
 def _read(files: Files) -> list[bytes]:
-    return [_use(name, path, _read_file, path) for name, path in zip(files._fields, files)]
+    return [_use(f"tls.{name}", path, _read_file, path) for name, path in files._asdict().items()]
 
 
 def _read_file(path: str) -> bytes:
@@ -138,24 +151,25 @@ def _read_file(path: str) -> bytes:
         return file.read()
 
 
-def _use(name: str, path: str, load: Callable[..., T], *args: Any) -> T:
+def _use(name: str, path: str, load: Callable[..., T], *args: Any, cert: str = "") -> T:
+    """Run `load`, and explain its failure. If it loads a key, `cert` names the certificate."""
     try:
         return load(*args)
     except _Encrypted:
         raise ConfigError(
-            f"tls.{name}: {path} is encrypted, which is not supported. Store the key without a "
+            f"{name}: {path} is encrypted, which is not supported. Store the key without a "
             "password, in a file that only its owner can read"
         ) from None
     except OSError as error:  # also ssl.SSLError
         if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
-            problem = f"{path} is not the private key of tls.cert"
+            problem = f"{path} is not the private key of {cert}"
         elif error.filename:
             problem = f"cannot read {path}: {error.strerror}"
-        elif name == "key":  # OpenSSL loads the key and the certificate in one call
-            problem = f"{path} is not a PEM private key, or tls.cert is not a PEM certificate"
+        elif cert:  # OpenSSL loads the key and the certificate in one call
+            problem = f"{path} is not a PEM private key, or {cert} is not a PEM certificate"
         else:
             problem = f"{path} contains no valid PEM certificate"
-        raise ConfigError(f"tls.{name}: {problem}") from None
+        raise ConfigError(f"{name}: {problem}") from None
 
 
 class _Encrypted(Exception):

@@ -5,11 +5,13 @@ from __future__ import annotations
 import argparse
 import logging
 import shlex
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
 from velocity import __version__
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import DatabaseLockedError, UnavailableError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.restore import is_unfinished
 from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
@@ -19,6 +21,7 @@ from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.cli.serving.options import server_config
 from velocity.py.cli.serving.service import SIGNAL_POLL, Service, open_service
 from velocity.py.cli.web.certificate import Certificate
+from velocity.py.cluster.offline import offline_admin
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.application import serving
 from velocity.py.colonyos.server.listener import Listener
@@ -41,7 +44,7 @@ def run_server(options: argparse.Namespace) -> int:
     tls = None if certificate is None else certificate.context
     with (
         Listener(settings.host, settings.port, tls) as listener,
-        open_service(options, config) as service,
+        _open_service(options, config) as service,
     ):
         logging.getLogger("velocity.colonyos").setLevel(logging.INFO)
         key = Path(str(config.data_dir), KEY_FILE).absolute()
@@ -49,7 +52,11 @@ def run_server(options: argparse.Namespace) -> int:
             return service.run_until_shutdown()  # returns at once
         adapter, server_id, is_key_new = site
         if proposed_id not in (None, server_id):
-            warn(options, f"COLONIES_SERVER_ID has no effect: the stored server id is {server_id}")
+            warn(
+                options,
+                f"COLONIES_SERVER_ID has no effect: the stored server id is {server_id}. "
+                "To change it, run `colonies server chid`",
+            )
         if files:
             service.db._backend.admin.monitor_certificate(files[0])
         metrics = ServerMetrics(adapter)
@@ -99,6 +106,25 @@ def _config(options: argparse.Namespace) -> Config:
             "acknowledged writes. Use persistent mode or --sync-writes",
         )
     return config
+
+
+@contextmanager
+def _open_service(options: argparse.Namespace, config: Config) -> Iterator[Service]:
+    with ExitStack() as stack:
+        try:
+            service = stack.enter_context(open_service(options, config))
+        except DatabaseLockedError as error:  # its advice is to share the directory
+            owner = "another process" if error.pid is None else f"process {error.pid}"
+            raise InputError(
+                f"{config.data_dir} is open in {owner}. Stop that process, or use another "
+                "directory: each server requires its own, also in a cluster"
+            ) from None
+        if offline_admin(service.db) is not None:
+            raise InputError(
+                f"{config.data_dir} is the directory of a cluster node. Pass its --node-id and "
+                "--listen, or restore a backup to run a single server"
+            )
+        yield service
 
 
 def _open_site(

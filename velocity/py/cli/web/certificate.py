@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from velocity._core.errors import ConfigError
+from velocity.py.config.tls_endpoint import load_https_context
 
 logger = logging.getLogger("velocity")
 
@@ -18,7 +19,7 @@ class Certificate:
     """A certificate and its key. Browsers present no certificate, so it has no CA. Thread-safe."""
 
     def __init__(self, cert: str, key: str, server: str) -> None:
-        """Raises ConfigError if the files are unreadable or invalid. `server` is for warnings."""
+        """Raises ConfigError if the files are unreadable or invalid. `server` is for messages."""
         self._cert, self._key, self._server = cert, key, server
         self._lock = threading.Lock()
         self._seen = self._contents()
@@ -45,7 +46,8 @@ class Certificate:
             try:
                 self._context = self._load()
             except ConfigError as error:
-                logger.warning("%s: the previous certificate stays in use: %s", self._server, error)
+                why = str(error).removeprefix(f"{self._server}: ")
+                logger.warning("%s: the previous certificate stays in use: %s", self._server, why)
 
     def _contents(self) -> list[bytes] | None:
         with suppress(OSError):  # _load reports it
@@ -53,9 +55,4 @@ class Certificate:
         return None
 
     def _load(self) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        try:
-            context.load_cert_chain(self._cert, self._key, password="")  # never prompts
-        except OSError as error:
-            raise ConfigError(f"{self._cert}: {error.strerror or error}") from None
-        return context
+        return load_https_context(self._cert, self._key, self._server)

@@ -69,6 +69,6 @@ def _own_id(key: Path, candidate: Path) -> str:
 def _id_in(path: Path) -> str | None:
     """Return the id of the key in a file, or None if the file is absent or has no valid key."""
     with suppress(FileNotFoundError, ValueError):
-        if re.fullmatch(r"[0-9a-fA-F]{64}", text := path.read_text("ascii").strip()):
+        if re.fullmatch(r"[0-9a-fA-F]{64}", text := path.read_text("utf-8-sig").strip()):
             return id_of(PrivateKey.from_hex(text).public_key)
     return None

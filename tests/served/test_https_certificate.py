@@ -1,0 +1,36 @@
+"""The certificate of the web UI and the ColonyOS API: an error names the file and its problem."""
+
+from __future__ import annotations
+
+import pytest
+
+from support.access import issue_certificates
+from velocity import ConfigError
+from velocity.py.cli.web.certificate import Certificate
+
+serialization = pytest.importorskip("cryptography.hazmat.primitives.serialization")
+
+
+def test_errors_name_the_file_and_the_problem(tmp_path, monkeypatch):
+    issue_certificates(tmp_path, "a", "b")
+    monkeypatch.chdir(tmp_path)
+    key = serialization.load_pem_private_key((tmp_path / "a.key").read_bytes(), None)
+    form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    encrypted = key.private_bytes(*form, serialization.BestAvailableEncryption(b"secret"))
+    (tmp_path / "encrypted.key").write_bytes(encrypted)
+    for files, message in {
+        ("absent.pem", "a.key"): "cannot read absent.pem",
+        ("a.pem", "absent.key"): "cannot read absent.key",
+        ("a.pem", "b.key"): "b.key is not the private key of a.pem",
+        ("a.key", "a.pem"): "a.pem is not a PEM private key, or a.key is not a PEM certificate",
+        ("a.pem", "encrypted.key"): "encrypted.key is encrypted",
+    }.items():
+        with pytest.raises(ConfigError, match=f"^API: {message}"):
+            Certificate(*files, "API")
+
+
+def test_files_may_have_a_byte_order_mark_and_crlf(tmp_path):
+    tls = issue_certificates(tmp_path, "a")["a"]
+    for path in (tls.cert, tls.key):
+        path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-8-sig"))
+    Certificate(str(tls.cert), str(tls.key), "API")
