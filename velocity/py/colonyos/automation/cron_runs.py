@@ -14,6 +14,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.automation.crons import cron_of
 from velocity.py.colonyos.constants import FAILED, SUCCESS, ZERO_TIME
+from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
@@ -22,6 +23,7 @@ from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Cron
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
+from velocity.py.colonyos.workflows.graph_transitions import resolve_graph, update_or_fail
 from velocity.py.colonyos.workflows.workflows import new_workflow
 
 
@@ -122,9 +124,11 @@ def _start(
         WorkflowSpec.from_json(cron.workflowspec),
         cron.initiatorid,
         cron.initiatorname,
-        _output(step, previous) if previous else [],
+        [],
         moment,
     )
+    if previous and (output := _output(step, previous)):
+        _give_input(data, step, graph, output, moment)
     run = {
         "nextrun": nextrun or cron.next_run(local),
         "lastrun": moment,
@@ -132,6 +136,18 @@ def _start(
     }
     step.update("crons", cron.cronid, run)
     return graph
+
+
+def _give_input(
+    data: Data, step: Step, graph: ProcessGraph, input: list[Any], moment: datetime
+) -> None:
+    """Roots that cannot hold the input fail, so that the run after this one can start."""
+    fields = {"in": list_text(input, "in")}
+    roots = [step.get("processes", id) for id in graph.rootprocessids]
+    stored = [update_or_fail(data, step, root, fields, moment) for root in roots]
+    if not all(stored):
+        resolve_graph(data, step, roots[0], moment)
+        graph.state = FAILED
 
 
 def _output(step: Step, graph: Document) -> list[Any]:

@@ -9,14 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime
 from functools import partial
+from itertools import accumulate
 
 from velocity._core.document import Document
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, SchemaError
 from velocity.py.colonyos.automation.generator_args import arg_fields
 from velocity.py.colonyos.automation.generators import generator_of
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
+from velocity.py.colonyos.serialization.json_values import write_json
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
@@ -26,6 +28,7 @@ from velocity.py.colonyos.types.spec import WorkflowSpec
 from velocity.py.colonyos.workflows.workflows import new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
+ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
 
 
 class GeneratorRuns(Store):
@@ -40,9 +43,12 @@ class GeneratorRuns(Store):
 
         Raises:
             NotFoundError: If the generator does not exist.
+            SchemaError: If the argument exceeds 15 MiB as JSON.
         """
         data = self._data
         check_texts(generator_id=generator_id, arg=arg)
+        if (size := _size(arg)) > ARGS_MAX:
+            raise SchemaError(f"arg must have at most {ARGS_MAX} bytes as JSON, got {size}")
 
         def pack(step: Step) -> None:
             found = step.get("generators", generator_id) if generator_id else None
@@ -65,7 +71,8 @@ class GeneratorRuns(Store):
 
         Each submission is a separate transaction, and concurrent callers submit a workflow once. A
         generator with an invalid `workflowspec` keeps its arguments and does not stop the others.
-        The first error is raised after all generators are processed.
+        The first error is raised after all generators are processed. A workflow gets fewer than
+        `trigger` arguments if they would exceed 15 MiB as JSON, and the others stay queued.
 
         Args:
             now: A timezone-aware datetime. Defaults to the current time.
@@ -122,6 +129,7 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     if not generator.due(len(args), moment):
         step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
         return None
+    args = _fitting(args)
     graph = new_workflow(
         step,
         data,
@@ -136,6 +144,16 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
         step.delete("generatorargs", arg.id)
     step.update("generators", id, {"lastrun": moment})
     return graph
+
+
+def _fitting(args: list[Document]) -> list[Document]:
+    """Return the first arguments that fit in one workflow, and at least one."""
+    totals = accumulate(_size(arg["arg"]) for arg in args)
+    return args[: max(1, sum(total <= ARGS_MAX for total in totals))]
+
+
+def _size(arg: str) -> int:
+    return len(write_json(arg, "arg").encode()) + 1  # with its comma
 
 
 def _spec(generator: Generator, args: list[Document]) -> WorkflowSpec:

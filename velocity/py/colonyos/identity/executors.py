@@ -11,7 +11,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
-from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, UNREGISTERED
+from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, RUNNING, UNREGISTERED
 from velocity.py.colonyos.identity.unique_ids import change_id, take_id
 from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
@@ -224,7 +224,8 @@ class Executors(Store):
             old_executor_id: The current id.
             new_executor_id: The new id.
             unique_id: If True, only the oldest registered executor with the old id is changed, and
-                no other registered executor of the colony may have the new id.
+                no other registered executor of the colony may have the new id. The processes that
+                it is running get the new id too, so that it can still close them.
 
         Raises:
             NotFoundError: With `unique_id`, if no registered executor has the old id.
@@ -238,9 +239,19 @@ class Executors(Store):
         )
         if unique_id:
             among = {"colonyname": colony_name, **REGISTERED}
-            self._atomically(
-                partial(change_id, "executor", among, old_executor_id, new_executor_id)
-            )
+            old = {"colonyname": colony_name, "executorid": old_executor_id}
+
+            def change(step: Step) -> None:
+                change_id("executor", among, old_executor_id, new_executor_id, step)
+                _move_running(step, old, new_executor_id)
+
+            def move_late_claims(step: Step) -> None:
+                moved = _move_running(step, old, new_executor_id)
+                if not moved or data.executors.count({**old, **REGISTERED}):
+                    step.rollback()
+
+            self._atomically(change)
+            self._atomically(move_late_claims)
             return
         data.executors.update_where(
             {"executorid": old_executor_id, "colonyname": colony_name},
@@ -406,7 +417,15 @@ def _release(step: Step, data: Data, executor: Document) -> None:
     step.remove("functions", _named(executor["colonyname"], executor["executorname"]))
 
 
-def _held_by(executor: Document) -> dict[str, str]:
+def _move_running(step: Step, executor: dict[str, str], id: str) -> int:
+    """Assign an executor's running processes to another id, and count them."""
+    found = step.find_committed("processes", {**_held_by(executor), "state": RUNNING})
+    for process in found:
+        step.update("processes", process.id, {"assignedexecutorid": id})
+    return len(found)
+
+
+def _held_by(executor: Document | dict[str, str]) -> dict[str, str]:
     return {"colonyname": executor["colonyname"], "assignedexecutorid": executor["executorid"]}
 
 

@@ -64,7 +64,8 @@ class Liveness(Store):
             seconds: The maximum age of the last heartbeat.
             now: A timezone-aware datetime. Defaults to the current time.
             keep_busy: If True, keep an executor while it runs a process with a positive
-                `maxexectime`. If the executor has died, that process times out.
+                `maxexectime`, and for `seconds` after that process has finished. If the executor
+                has died, that process times out.
 
         Returns:
             The executors that this call removed.
@@ -113,9 +114,10 @@ def _is_stale(data: Data, executor: Document, oldest: datetime, keep_busy: bool)
     if executor["state"] == UNREGISTERED or not ZERO_TIME < last_heartbeat(data, executor) < oldest:
         return False
     limited = {
-        "state": RUNNING,
         "colonyname": executor["colonyname"],
         "assignedexecutorid": executor["executorid"],
         "maxexectime": {"$gt": 0},
     }
-    return not keep_busy or data.processes.find_one(limited) is None
+    # In this order, a process that finishes between the two queries is still found.
+    busy = ({"state": RUNNING}, {"endtime": {"$gte": oldest}}) if keep_busy else ()
+    return all(data.processes.find_one({**limited, **each}) is None for each in busy)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError
-from velocity.py.colonyos.constants import APPROVED, REJECTED, UNREGISTERED
+from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -27,7 +27,11 @@ from velocity.py.colonyos.scheduling.pauses import is_paused
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
 from velocity.py.colonyos.storage.store import Data, Step, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
-from velocity.py.colonyos.workflows.graph_transitions import parents_output, resolve_graph
+from velocity.py.colonyos.workflows.graph_transitions import (
+    parents_output,
+    resolve_graph,
+    update_or_fail,
+)
 
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
 
@@ -37,6 +41,7 @@ class CachedExecutor(NamedTuple):
 
     id: str
     version: int
+    executor: Document
     claim: Claim
     heartbeat: Heartbeat
 
@@ -58,7 +63,8 @@ class Assignment(ProcessQueue):
 
         This is `select_and_assign` with the executor's stored name, type and location. In the same
         transaction, a process in a graph receives its parents' outputs as its input and the graph
-        is resolved. Resources are unlimited by default.
+        is resolved. If that input is too large to store, the process fails and the next one is
+        assigned. Resources are unlimited by default.
 
         Args:
             colony_name: The colony's name.
@@ -95,10 +101,14 @@ class Assignment(ProcessQueue):
             return None
         document = cached.claim.take((data.sequence.next(),))
         if document is False:  # the first belongs to a graph, or the claim has no plan yet
-            document = self._atomically(partial(_assign, data, key, (cpu, memory, storage)))
+            assign = partial(_assign, data, key, (cpu, memory, storage))
+            while (document := self._atomically(assign)) is not None and document[
+                "state"
+            ] == FAILED:
+                continue
             if document is not None and data.unwritten is None:  # the step wrote the heartbeat
                 return process_of(data, document)
-        elif approved and document is not None and was_removed(data, cached.heartbeat.executor):
+        elif approved and document is not None and was_removed(data, cached.executor):
             # The removal may have looked for its processes before this claim.
             own = {"_id": document.id, "statesequence": document["statesequence"]}
             self._atomically(lambda step: requeue(step, data, own))
@@ -126,7 +136,8 @@ class Assignment(ProcessQueue):
         )
         if len(data.claimants) >= CLAIMS_MAX:
             data.claimants.clear()
-        cached = CachedExecutor(executor.id, executor.version, claim, heartbeat_of(data, executor))
+        heartbeat = heartbeat_of(data, executor)
+        cached = CachedExecutor(executor.id, executor.version, executor, claim, heartbeat)
         data.claimants[key] = cached
         return cached
 
@@ -134,7 +145,7 @@ class Assignment(ProcessQueue):
 def _assign(
     data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int], step: Step
 ) -> Document | None:
-    """assign_process as a transaction."""
+    """assign_process as a transaction. The process is FAILED if it cannot hold its input."""
     colony_name, executor_id, approved = key[:3]
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
@@ -157,7 +168,7 @@ def _assign(
         step.update("executors", executor.id, {"lastheardfromtime": moment})
     process = found[0]
     taken = claimed(executor["executorid"], moment, data.sequence.next())
-    step.update("processes", process.id, {**taken, **parents_output(step, process)})
+    update_or_fail(data, step, process, {**taken, **parents_output(step, process)}, moment)
     resolve_graph(data, step, process, moment)
     assigned: Document = step.get("processes", process.id)
     return assigned

@@ -88,12 +88,14 @@ def last_heartbeat(data: Data, executor: Document) -> datetime:
 
 
 def was_removed(data: Data, executor: Document) -> bool:
-    """Return True if the executor was removed or replaced after its document was read."""
+    """Return True if the executor was removed, replaced or given a new id since it was read."""
     stored = data.executors.get(executor.id)
     if stored is None:
         return True
     return stored.version != executor.version and (
-        stored["state"] == UNREGISTERED or not _is_same_executor(executor, stored)
+        stored["state"] == UNREGISTERED
+        or stored["executorid"] != executor["executorid"]
+        or not _is_same_executor(executor, stored)
     )
 
 

@@ -10,9 +10,10 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.errors import SchemaError
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of, stored_process
-from velocity.py.colonyos.processes.transitions import put_in_state
+from velocity.py.colonyos.processes.transitions import failed, put_in_state
 from velocity.py.colonyos.storage.store import Data, Step
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graphs import graph_of, put_graph_in_state
@@ -53,6 +54,24 @@ def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -
     graph = graph_of(document)
     graph.set_storage(TransactionStorage(data, step, moment))
     graph.resolve()
+
+
+def update_or_fail(
+    data: Data, step: Step, process: Document, fields: dict[str, Any], moment: datetime
+) -> bool:
+    """Set fields that include a process's input, or fail the process if the input is too large.
+
+    Returns False if it has failed. The caller must resolve the graph.
+    """
+    try:
+        step.update("processes", process.id, fields)
+    except SchemaError as error:
+        if "in" not in fields:
+            raise
+        reasons = [f"cannot store the input: {error}"]
+        step.update("processes", process.id, failed(process, reasons, moment, data.sequence.next()))
+        return False
+    return True
 
 
 def parents_output(step: Step, process: Document) -> dict[str, Any]:
