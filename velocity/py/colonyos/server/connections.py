@@ -32,7 +32,11 @@ ACCEPTS_MAX = 64  # per iteration of the event loop
 RESERVED_FILES = 512  # of the limit on open files, for the database
 HEADERS_MAX = 64
 READ_BUFFER = 1 << 16  # bytes
-WARNING_INTERVAL = 60.0  # seconds
+WARNING_INTERVAL = 60.0  # seconds between equal warnings
+PLAIN_HTTP = (
+    "a client sent plain HTTP, but this port requires HTTPS. Set COLONIES_TLS=true for the "
+    "colonies command, and COLONIES_SERVER_TLS=true for pycolonies"
+)
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -109,7 +113,7 @@ class Connections:
         self._deadlines: dict[Connection, float] = {}  # of those that wait, longest first
         self._handshakes: set[asyncio.Task[None]] = set()
         self._none_open = asyncio.Event()
-        self._warned_at = -WARNING_INTERVAL
+        self._warned_at: dict[str, float] = {}
 
     def __len__(self) -> int:
         return len(self._open)
@@ -202,7 +206,9 @@ class Connections:
         tls = self._listener.tls() if self._listener.tls else None
         try:
             await self._loop.connect_accepted_socket(lambda: connection, connection.socket, ssl=tls)
-        except OSError:  # the TLS handshake has failed
+        except OSError as error:  # the TLS handshake has failed
+            if getattr(error, "reason", None) == "HTTP_REQUEST":
+                self._warn(PLAIN_HTTP)
             self.remove(connection)
 
     def _sweep(self) -> None:
@@ -219,8 +225,8 @@ class Connections:
         connection.disconnect()
 
     def _warn(self, text: str) -> None:
-        if monotonic() >= self._warned_at + WARNING_INTERVAL:
-            self._warned_at = monotonic()
+        if monotonic() >= self._warned_at.get(text, -WARNING_INTERVAL) + WARNING_INTERVAL:
+            self._warned_at[text] = monotonic()
             _log.warning("ColonyOS API: %s", text)
 
 
