@@ -8,24 +8,24 @@ from __future__ import annotations
 import json
 import os
 import random
+import select
 import subprocess
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 
 pytest.importorskip("pysyncobj")
 
-import aiohttp  # noqa: E402
-
-from bench.colonyos.client import ErrorReply, Identity, result_of  # noqa: E402
+from bench.colonyos.client import ErrorReply, Identity  # noqa: E402
 from support.cluster.deployment import VELOCITY, tls_flags  # noqa: E402
 from support.colonyos.clustered_site import ClusteredSite, start_site  # noqa: E402
 from support.colonyos.failover_load import Load, check, workflow  # noqa: E402
 from support.colonyos.programs import Server, add_colony, environment  # noqa: E402
 from support.colonyos.sites import COLONY, spec  # noqa: E402
-from support.waiting import DEADLINE, attempts, eventually, run_async  # noqa: E402
-from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED  # noqa: E402
+from support.colonyos.waits import LONG, Socket  # noqa: E402
+from support.waiting import DEADLINE, attempts, eventually  # noqa: E402
+from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED, WAITING  # noqa: E402
 from velocity.py.colonyos.server.workers import THREADS  # noqa: E402
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ HERE = {"colonyname": COLONY}
 
 @pytest.fixture(scope="module")
 def healthy(tmp_path_factory):
-    """No server fails. Each request goes to another server than the one before."""
+    """No server is killed. Each request goes to another server than the one before."""
     with ClusteredSite(tmp_path_factory.mktemp("healthy")) as site:
         start_site(site)
         yield site
@@ -121,15 +121,24 @@ def test_rejection_applies_to_all_servers_at_once(healthy):
 
 
 def begin_poll(site, client, name, executor) -> None:
-    """Send a long poll, and wait until its server has looked for a process."""
+    """Send a long poll, and wait until its server has looked for a process or has replied."""
 
     def heard():
         named = {"executorid": executor.id, **HERE}
-        return site.call_at(name, site.user, "getexecutorbyid", **named)["lastheardfromtime"]
+        return site.ensure_at(name, site.user, "getexecutorbyid", **named)["lastheardfromtime"]
 
     before = heard()
-    client.send(executor.envelope("assignprocess", timeout=DEADLINE, **HERE))
-    eventually(lambda: heard() != before)
+    client.send(executor.envelope("assignprocess", timeout=LONG, **HERE))
+    eventually(lambda: heard() != before or select.select([client.connection.sock], [], [], 0)[0])
+
+
+@contextmanager
+def socket_to(site, name):
+    socket = Socket(site.ports[name])
+    try:
+        yield socket
+    finally:
+        socket.raw.shutdown()
 
 
 @pytest.mark.parametrize(("waits", "writes"), [("n1", "n2"), ("n2", "n3"), ("n3", "n1")])
@@ -149,18 +158,30 @@ def test_write_wakes_a_waiter_and_a_subscriber_at_other_servers(healthy, waits, 
         healthy.call_at(writes, healthy.owner, "resumeassignments", **HERE)
         assert client.receive()["processid"] == held
 
-    async def subscribe():
-        async with aiohttp.ClientSession() as session:
-            socket = await session.ws_connect(f"http://127.0.0.1:{healthy.ports[waits]}/pubsub")
-            for state in (SUCCESS, RUNNING):  # the reply to the second shows that both have arrived
-                fields = {"processid": id, "state": state, "timeout": DEADLINE, **HERE}
-                await socket.send_str(healthy.user.envelope("subscribeprocess", **fields).decode())
-            assert result_of((await socket.receive()).data)["state"] == RUNNING
-            healthy.call_at(writes, executor, "closesuccessful", processid=id, out=["done"])
-            assert result_of((await socket.receive()).data)["out"] == ["done"]
-            await socket.close()
+    with socket_to(healthy, waits) as socket:
+        for state in (SUCCESS, RUNNING):  # the reply to the second shows that both have arrived
+            socket.subscribe(healthy.user, "subscribeprocess", processid=id, state=state, **HERE)
+        assert socket.receive()["state"] == RUNNING
+        healthy.call_at(writes, executor, "closesuccessful", processid=id, out=["done"])
+        assert socket.receive()["out"] == ["done"]
 
-    run_async(subscribe())
+
+def test_resumed_leader_serves_no_stale_data_and_a_long_poll_outlasts_the_election(healthy):
+    site, leader = healthy, healthy.leader()
+    rejected, patient = site.add_executor("rejected"), site.add_executor("patient", "patient")
+    other = min(site.ports.keys() - {leader})
+    with site.client(leader) as client, site.client(other) as poll:
+        client.call(rejected, "getcolony", **HERE)
+        begin_poll(site, poll, other, patient)
+        site.pause(leader)
+        try:
+            site.call_at(other, site.owner, "rejectexecutor", executorname="rejected", **HERE)
+            client.send(rejected.envelope("getcolony", **HERE))
+        finally:
+            site.resume(leader)
+        assert status_of(client.receive) == 403
+        id = site.call(site.user, "submitfuncspec", spec=spec(executortype="patient"))["processid"]
+        assert poll.receive()["processid"] == id
 
 
 def test_administration(healthy, tmp_path):
@@ -169,12 +190,13 @@ def test_administration(healthy, tmp_path):
         nodes = {each["name"]: f"{each['host']}:{each['peerport']}" for each in found["nodes"]}
         assert nodes == healthy.addresses
     eventually(lambda: healthy.call(healthy.server_owner, "getcluster")["leader"]["name"])
-    members = healthy.administer("n2", "members", "--json").stdout.splitlines()
+    patiently = f"--timeout={DEADLINE}"
+    members = healthy.administer("n2", "members", "--json", patiently).stdout.splitlines()
     assert [json.loads(each)["node_id"] for each in members] == list(healthy.addresses)
     healthy.wait_until_replicas_agree()
 
     id = healthy.call(healthy.user, "submitfuncspec", spec=spec(executortype="kept"))["processid"]
-    run_velocity("backup", "--connect", healthy.addresses["n3"], tmp_path / "site.vdb")
+    run_velocity("backup", patiently, "--connect", healthy.addresses["n3"], tmp_path / "site.vdb")
     run_velocity("restore", tmp_path / "site.vdb", "-d", tmp_path / "restored")
     with Server(tmp_path / "restored") as server:
         assert server.ready["server_id"] == healthy.server_owner.id
@@ -199,12 +221,16 @@ def test_one_key_wins_and_only_silent_executors_are_removed(tmp_path):
         for number, _ in enumerate(attempts(lambda: "a polling executor is always removed")):
             polling, silent = (site.add_executor(f"{each}{number}") for each in "ps")
             name = site.followers()[0]
-            with site.client(name) as client:
+            with site.client(name) as client, suppress(ErrorReply):
                 begin_poll(site, client, name, polling)
                 status_of(site.call, silent, "assignprocess", timeout=1, **HERE)
                 eventually(lambda silent=silent: is_removed(silent), every=0.1)
                 if not is_removed(polling):
                     break
+
+
+def voters_of(db) -> list[str]:
+    return sorted(each.node_id for each in db.cluster.members() if each.role != "learner")
 
 
 def test_standalone_site_becomes_a_cluster_with_tls(tmp_path):
@@ -228,31 +254,60 @@ def test_standalone_site_becomes_a_cluster_with_tls(tmp_path):
         assert {(each["server_id"], each["key_file"]) for each in ready} == {
             (site.server_owner.id, None)
         }
-        site.wait_for_voters(3)
+        for name in ("n2", "n3"):  # each must know that the other votes
+            with site.connect(name) as db:
+                eventually(lambda db=db: voters_of(db) == list(site.ports), every=0.05)
         site.kill("n1")
         assigned = [site.call(executor, "assignprocess", timeout=-1, **HERE) for _ in ids]
         assert [each["processid"] for each in assigned] == ids
 
 
-def test_server_without_a_majority(tmp_path):
-    with ClusteredSite(tmp_path, timeout=1) as site, ExitStack() as stack:
-        start_site(site)
-        executor = site.add_executor("executor")
-        survivor = site.leader()
-        others = sorted(site.ports.keys() - {survivor})
+def lose_majority(site, survivor, others, process_id) -> None:
+    """Kill the others. Both waiting and new requests must get 503."""
+    executor = site.add_executor("executor")
+    with ExitStack() as stack:
+        for _ in attempts(lambda: "no subscription is accepted"):
+            socket = stack.enter_context(socket_to(site, survivor))
+            socket.subscribe(site.user, "subscribeprocess", processid=process_id, state=WAITING)
+            if status_of(socket.receive) != 503:
+                break
+        poll = stack.enter_context(site.client(survivor))
+        begin_poll(site, poll, survivor, executor)
         site.kill(*others)
+        assert (status_of(poll.receive), status_of(socket.receive)) == (503, 503)
+
         eventually(lambda: site.health(survivor) == 503, every=0.05)
+        with site.connect(survivor) as db:
+            eventually(lambda: db.cluster.leader() != survivor, every=0.05)
         clients = [stack.enter_context(site.client(survivor)) for _ in range(3 * THREADS)]
         requests = [
             site.user.envelope("getcolony", **HERE),
-            site.user.envelope("submitfuncspec", spec=spec()),
-            executor.envelope("assignprocess", timeout=DEADLINE, **HERE),
+            site.user.envelope("submitfuncspec", spec=spec(executortype="refused")),
+            executor.envelope("assignprocess", timeout=LONG, **HERE),
         ]
         for number, client in enumerate(clients):
             client.send(requests[number % len(requests)])
         for client in clients:
             with pytest.raises(ErrorReply, match="503.*had no effect"):
                 client.receive()
+
+
+def test_server_loses_its_majority_and_restarts_without_its_channels(tmp_path):
+    with ClusteredSite(tmp_path, timeout=1) as site:
+        start_site(site)
+        user, survivor = site.user, site.leader()
+        others = sorted(site.ports.keys() - {survivor})
+        talker = spec(executortype="talker", channels=["chat"])
+        id = site.ensure(user, "submitfuncspec", spec=talker)["processid"]
+        chat = {"processid": id, "name": "chat"}
+        entry = {"sequence": 1, "payload": "aGk=", **chat}
+        site.ensure_at(survivor, user, "channelappend", **entry)
+        assert site.ensure_at(survivor, user, "channelread", **chat)[0]["payload"] == "aGk="
+        for name, type in zip(others, ("channelread", "channelappend")):
+            with pytest.raises(ErrorReply, match=f"409.*{survivor}"):
+                site.ensure_at(name, user, type, **entry)
+
+        lose_majority(site, survivor, others, id)
 
         for ending in ("terminate", "wait for the others"):
             site.kill(*site.processes)
@@ -263,21 +318,10 @@ def test_server_without_a_majority(tmp_path):
         site.start(*others)
         assert server.ready["server_id"] == site.server_owner.id
         eventually(lambda: all(site.health(name) == 200 for name in site.ports), every=0.05)
-        assert site.ensure(site.user, "getcolonystats", **HERE)["waitingprocesses"] == 0
-
-
-def test_resumed_leader_does_not_serve_stale_data(tmp_path):
-    with ClusteredSite(tmp_path) as site:
-        start_site(site)
-        executor, leader = site.add_executor("executor"), site.leader()
-        with site.client(leader) as client:
-            client.call(executor, "getcolony", **HERE)
-            site.pause(leader)
-            other = min(site.ports.keys() - {leader})
-            site.call_at(other, site.owner, "rejectexecutor", executorname="executor", **HERE)
-            client.send(executor.envelope("getcolony", **HERE))
-            site.resume(leader)
-            assert status_of(client.receive) == 403
+        waiting = site.ensure(user, "getprocesses", state=WAITING, count=100, **HERE)
+        assert {each["spec"]["conditions"]["executortype"] for each in waiting} == {"talker"}
+        assert status_of(site.ensure_at, survivor, user, "channelread", **chat) == 410
+        assert not site.ensure_at(survivor, user, "channelread", **chat)
 
 
 def inject(site, load, fault, choose) -> None:

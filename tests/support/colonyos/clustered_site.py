@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import itertools
 import signal
+import socket
 import ssl
-from contextlib import closing
+import sys
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPSConnection
 
 from bench.colonyos.client import Client, ErrorReply, Identity
@@ -32,8 +34,20 @@ class ClusteredSite(Deployment):
         self._config = self.directory / "config.toml"
         self._config.write_text(f"timeout = {timeout}\n")
 
+    def __enter__(self):
+        """Keep the system from assigning the ports to others while a server is down."""
+        self._reservations = ExitStack()
+        peer_ports = [int(each.rpartition(":")[2]) for each in self.addresses.values()]
+        if sys.platform == "linux":  # where a server can listen on a port that is only bound
+            for port in (*self.ports.values(), *peer_ports):
+                reservation = self._reservations.enter_context(socket.socket())
+                reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                reservation.bind(("127.0.0.1", port))
+        return self
+
     def __exit__(self, error_type, *details) -> None:
-        super().__exit__(error_type, *details)
+        with self._reservations:
+            super().__exit__(error_type, *details)
         for path in () if error_type else self.directory.glob("*.log"):
             assert "Traceback" not in path.read_text(), path.read_text()
 
@@ -84,16 +98,22 @@ class ClusteredSite(Deployment):
         with self.client(name) as client:
             return client.call(identity, type, **fields)
 
+    def _next_server(self) -> str:
+        names = sorted(self.processes)
+        return names[next(self._turns) % len(names)]
+
     def call(self, identity, type, /, **fields):
         """Send each request to the next running server."""
-        names = sorted(self.processes)
-        return self.call_at(names[next(self._turns) % len(names)], identity, type, **fields)
+        return self.call_at(self._next_server(), identity, type, **fields)
 
     def ensure(self, identity, type, /, **fields):
+        return self.ensure_at(self._next_server(), identity, type, **fields)
+
+    def ensure_at(self, name, identity, type, /, **fields):
         """Repeat a request until it has taken effect. Returns None if its reply was lost."""
         for number, _ in enumerate(attempts(lambda: f"the cluster does not accept {type}")):
             try:
-                return self.call(identity, type, **fields)
+                return self.call_at(name, identity, type, **fields)
             except ErrorReply as error:
                 if number and "already" in error.message:
                     return None

@@ -8,7 +8,7 @@ import random
 import threading
 from collections import Counter, defaultdict
 from contextlib import closing, suppress
-from datetime import datetime
+from datetime import datetime, timezone
 from enum import Enum
 from http.client import HTTPConnection, HTTPException
 
@@ -22,7 +22,7 @@ from velocity.py.colonyos.serialization.json_time import read_time
 EXECUTORS = 4
 EXECUTION_TIME = 3  # seconds until a process whose assignment was lost is retried
 PATIENCE = 2.0  # seconds until a client gives up on a server. It doubles until one replies
-BACKLOG = 30  # unfinished processes at which the submitters slow down
+BACKLOG = 30  # unfinished processes at which the submitters wait, so a slow machine keeps up
 DIAMOND = {"top": [], "left": ["top"], "right": ["top"], "bottom": ["left", "right"]}
 
 
@@ -90,8 +90,9 @@ class Load:
         self._site, self._seed = site, seed
         self._ending, self._ended = threading.Event(), threading.Event()
         self._threads, self._errors = [], []
+        self._ignores_backlog = False
         self.outcomes = {"single": {}, "diamond": {}, "packed": {}}  # by token
-        self.assignments = []  # the processes as the executors received them
+        self.assignments = []  # the processes as the executors received them, and when
         self.results = []  # the process id and the output of each acknowledged close
         self._cron = self._generator = None
 
@@ -138,8 +139,10 @@ class Load:
     def _submit(self, client, kind) -> None:
         for number in itertools.count():
             backlog = self._acknowledged() - len(self.results)
-            if self._ending.wait(0.02 if backlog < BACKLOG else 0.3):
+            if self._ending.wait(0.02):
                 return
+            if backlog >= BACKLOG and not self._ignores_backlog:
+                continue
             token = f"{number:06}"
             if kind == "single":
                 type, fields = "submitfuncspec", {"spec": job(kind, token)}
@@ -171,8 +174,9 @@ class Load:
                 self._ended.wait(0.02)
                 continue
             assert process["assignedexecutorid"] == executor.id
-            self.assignments.append(process)
-            id, output = process["processid"], [f"{process['processid']}/{process['retries']}"]
+            self.assignments.append(process | {"received": datetime.now(timezone.utc)})
+            # An abandoned request may close the process when its executor has it a second time.
+            id, output = process["processid"], [f"{process['processid']}/{executor.id}"]
             try:
                 client.call(executor, "closesuccessful", processid=id, out=output)
             except ErrorReply as error:
@@ -203,8 +207,9 @@ class Load:
             tally = self._tally()
             return tally[Outcome.NOT_APPLIED] + tally[Outcome.UNKNOWN]
 
-        before = failures()
+        before, self._ignores_backlog = failures(), True
         self._wait(lambda: failures() >= before + 4, 0.05)
+        self._ignores_backlog = False
 
     def _tally(self) -> Counter:
         return Counter(each for kind in self.outcomes.values() for each in list(kind.values()))
@@ -215,26 +220,29 @@ class Load:
         return f"{outcomes}, {len(self.assignments)} assignments, of which {retries} are retries"
 
     def finish(self) -> list[dict]:
-        """Stop submitting, wait until all processes have succeeded, and return them."""
+        """Stop submitting, wait until all processes have succeeded, and return them.
+
+        The result includes any process that an abandoned request has added after that.
+        """
         site = self._site
         self._ending.set()
         for thread in self._threads[: len(self.outcomes)]:
             join(thread)
 
-        def finished_ids():
-            with site.connect() as db:
-                is_packed = not retried(lambda: db["generatorargs"].count())
-                found = retried(lambda: db["processes"].find({}, fields=["state"]))
-            states = {each.id: each["state"] for each in found}
-            return is_packed and set(states.values()) == {SUCCESS} and list(states)
+        def stored():
+            return retried(lambda: db["processes"].find({}, fields=["state"]))
 
-        with self._client() as client:
+        def has_finished():
+            is_packed = not retried(lambda: db["generatorargs"].count())
+            return is_packed and {each["state"] for each in stored()} == {SUCCESS}
+
+        with self._client() as client, site.connect() as db:
             with suppress(ErrorReply):  # a repeated request finds no cron
                 client.call(site.user, "removecron", cronid=self._cron)
-            ids = self._wait(finished_ids, 0.3)
+            self._wait(has_finished, 0.3)
             self.__exit__()
             assert not self._errors
-            return [client.call(site.user, "getprocess", processid=id) for id in ids]
+            return [client.call(site.user, "getprocess", processid=each.id) for each in stored()]
 
 
 def check(load: Load, processes: list[dict]) -> None:
@@ -270,20 +278,22 @@ def _check_submissions(kind, outcomes, processes) -> None:
 
 
 def _check_assignments(assignments, by_id) -> None:
-    starts = defaultdict(dict)
+    runs = defaultdict(dict)
     for each in assignments:
         id, retries = each["processid"], each["retries"]
-        assert retries not in starts[id], "a process was assigned twice"
+        assert retries not in runs[id], "a process was assigned twice"
         assert retries <= by_id[id]["retries"], "an assignment was lost"
-        starts[id][retries] = _time(each["starttime"])
+        runs[id][retries] = each
         if each["spec"]["funcname"] == "diamond":
             parents = [by_id[parent] for parent in each["parents"]]
             assert [p["spec"]["nodename"] for p in parents] == DIAMOND[each["spec"]["nodename"]]
             assert each["in"] == [value for p in parents for value in p["out"]], "wrong input"
-    assert starts.keys() == by_id.keys()
-    for times in starts.values():
-        for earlier, later in itertools.pairwise(times[retries] for retries in sorted(times)):
-            assert (later - earlier).total_seconds() > EXECUTION_TIME, "a retry came too soon"
+    assert all(id in runs for id, each in by_id.items() if each["state"] == SUCCESS)
+    for its in runs.values():
+        for earlier, later in itertools.pairwise(its[retries] for retries in sorted(its)):
+            # Not the later start time: a server may be paused after it has read its clock.
+            waited = later["received"] - _time(earlier["starttime"])
+            assert waited.total_seconds() > EXECUTION_TIME, "a retry came too soon"
 
 
 def _time(text: str) -> datetime:

@@ -1,7 +1,10 @@
 """The periodic work of a server: timeouts, crons, generators, stale executors and retention.
 
-Each timer runs in its own thread. In a cluster, every node writes its executors' heartbeats, and
-only the leader runs the other timers. The adapter keeps them exactly-once even with two leaders.
+Each timer runs in its own thread. In a cluster, every node writes its executors' heartbeats and
+watches for outages, and only the leader runs the other timers. The adapter keeps them exactly-once
+even with two leaders.
+
+A timer begins no work without a majority, because shutdown would have to wait for it to time out.
 """
 
 from __future__ import annotations
@@ -19,11 +22,13 @@ from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.workers import Workers
 from velocity.py.monitoring.probes import failure_reason
+from velocity.py.wire.errors import OUTCOME_TEXT
 
 _log = logging.getLogger("velocity.colonyos")
 
 HEARTBEAT_PERIOD_MAX = 10.0  # seconds
 LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without being an outage
+OUTAGE_PERIOD = 0.5  # seconds between two checks of a node on which requests are waiting
 RETENTION_BATCH = 500  # processes, graphs or log lines in one transaction
 LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
@@ -43,7 +48,7 @@ async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncItera
                 task.cancel()
             await asyncio.wait(tasks)
             with suppress(VelocityError):  # after a restart, no executor is stale for a while
-                await threads.run(context.adapter.write_heartbeats)
+                await timers.beat()
 
 
 async def _repeat(
@@ -95,6 +100,7 @@ class _Timers:
         self._adapter, self._settings = context.adapter, context.settings
         self._heartbeat_period = min(HEARTBEAT_PERIOD_MAX, self._settings.stale_executor_age / 4)
         self._uptime = Uptime(self._heartbeat_period + LATENESS_MAX)
+        self._unready_since: float | None = None
 
     def by_name(self) -> dict[str, tuple[float, Callable[[], Awaitable[object]]]]:
         """Return the period of each timer, and a function that runs it once."""
@@ -110,8 +116,11 @@ class _Timers:
                 adapter.apply_retention_policy, settings.retention, batch_size=RETENTION_BATCH
             )
             on_leader["retention"] = settings.cleanup_period, retain
+        on_each = {"heartbeats": (self._heartbeat_period, self.beat)}
+        if adapter.db.config.cluster is not None:
+            on_each["outages"] = OUTAGE_PERIOD, self._interrupt_waits_in_outage
         return {
-            "heartbeats": (self._heartbeat_period, self._beat),
+            **on_each,
             **{
                 name: (period, partial(self._threads.run, self._if_leader, job))
                 for name, (period, job) in on_leader.items()
@@ -119,14 +128,31 @@ class _Timers:
         }
 
     def _if_leader(self, job: Callable[[], object]) -> None:
-        db = self._adapter.db
-        if db.config.cluster is None or db.cluster.leader() == db.config.cluster.node_id:
+        db, cluster = self._adapter.db, self._adapter.db.config.cluster
+        if cluster is None or (db.cluster.leader() == cluster.node_id and not self._unready()):
             job()
 
-    async def _beat(self) -> None:
+    def _unready(self) -> str | None:
+        """Return the reason for which /health fails, if it does."""
+        return failure_reason(self._adapter.db._backend.admin, True)
+
+    async def _interrupt_waits_in_outage(self) -> None:
+        """Waiting requests tolerate an outage for as long as new ones, so elections wake none."""
+        waits = self._context.long_polls, self._context.subscribers
+        reason = await self._threads.run(self._unready) if any(waits) else None
+        if reason is None:
+            self._unready_since = None
+        elif self._unready_since is None:
+            self._unready_since = time.monotonic()
+        elif time.monotonic() - self._unready_since >= self._adapter.db.config.timeout:
+            text = f"this server is unavailable: {reason}. Use another server"
+            for each in waits:
+                each.interrupt(f"{text}. {OUTCOME_TEXT['not-applied']}")
+
+    async def beat(self) -> None:
         is_serving = False
         try:
-            if await self._threads.run(failure_reason, self._adapter.db._backend.admin, True):
+            if await self._threads.run(self._unready):
                 return
             await self._threads.run(
                 self._adapter.write_heartbeats, self._context.long_polls.callers()

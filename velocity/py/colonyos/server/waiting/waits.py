@@ -1,4 +1,4 @@
-"""Waits on the event loop, which end at a timeout or at shutdown."""
+"""Waits on the event loop, which end at a timeout, in an outage or at shutdown."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ class Wait:
     def __init__(self) -> None:
         self.has_ended = False
         self._woken = asyncio.Event()
+        self._outage: str | None = None
 
     def wake(self) -> None:
         self._woken.set()
@@ -25,11 +26,17 @@ class Wait:
         self.has_ended = True
         self._woken.set()
 
+    def interrupt(self, outage: str) -> None:
+        self._outage = outage
+        self._woken.set()
+
     async def until_woken(self) -> bool:
-        """Return False if the wait has ended."""
+        """Return False if the wait has ended. Raises RequestError if it was interrupted."""
         if not self.has_ended:
             await self._woken.wait()
             self._woken.clear()
+        if self._outage is not None:
+            raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, self._outage)
         return not self.has_ended
 
 
@@ -65,6 +72,11 @@ class Waits:
     def check_running(self) -> None:
         if self.is_stopped:
             raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, "the server is shutting down")
+
+    def interrupt(self, outage: str) -> None:
+        """Answer the open waits with 503 and this message."""
+        for wait in self._callers:
+            wait.interrupt(outage)
 
     def stop(self) -> None:
         self.is_stopped = True
