@@ -22,7 +22,8 @@ from velocity.py.colonyos.serialization.json_time import read_time
 EXECUTORS = 4
 EXECUTION_TIME = 3  # seconds until a process whose assignment was lost is retried
 PATIENCE = 2.0  # seconds until a client gives up on a server. It doubles until one replies
-BACKLOG = 30  # unfinished processes at which the submitters wait, so a slow machine keeps up
+BACKLOG = 12  # unfinished processes at which the submitters wait, so a slow machine keeps up
+PROGRESS = 12  # results that show a working cluster
 DIAMOND = {"top": [], "left": ["top"], "right": ["top"], "bottom": ["left", "right"]}
 
 
@@ -94,6 +95,7 @@ class Load:
         self.outcomes = {"single": {}, "diamond": {}, "packed": {}}  # by token
         self.assignments = []  # the processes as the executors received them, and when
         self.results = []  # the process id and the output of each acknowledged close
+        self._ticks = set()  # the ids of the cron's processes among the results
         self._cron = self._generator = None
 
     def __enter__(self):
@@ -101,7 +103,8 @@ class Load:
         executors = [site.add_executor(f"loaded{n}") for n in range(EXECUTORS)]
         named = {"colonyname": COLONY, "name": "loaded"}
         cron = {**named, "interval": -1, "cronexpression": "* * * * * *"}
-        cron["workflowspec"] = json.dumps(workflow(job("tick")))
+        cron["workflowspec"] = json.dumps(workflow(job("tick") | {"priority": 1}))
+        cron["waitforprevprocessgraph"] = True  # or its runs alone overload a slow machine
         site.ensure(site.user, "addcron", cron=cron)
         self._cron = site.ensure(site.user, "getcrons", colonyname=COLONY, count=1)[0]["cronid"]
         generator = {**named, "trigger": 3, "timeout": 1}
@@ -138,7 +141,7 @@ class Load:
 
     def _submit(self, client, kind) -> None:
         for number in itertools.count():
-            backlog = self._acknowledged() - len(self.results)
+            backlog = self._acknowledged() - (len(self.results) - len(self._ticks))
             if self._ending.wait(0.02):
                 return
             if backlog >= BACKLOG and not self._ignores_backlog:
@@ -183,6 +186,8 @@ class Load:
                 assert error.status in (400, 403), error  # it has timed out
             else:
                 self.results.append((id, output))
+                if process["spec"]["funcname"] == "tick":
+                    self._ticks.add(id)
 
     def _wait(self, condition, every):
         """Like eventually(), but fail as soon as a client has failed."""
@@ -193,12 +198,8 @@ class Load:
 
     def wait_for_progress(self) -> None:
         """Wait for some more results, and for the cron."""
-        results, seen = len(self.results), len(self.assignments)
-
-        def has_ticked():
-            return any(each["spec"]["funcname"] == "tick" for each in self.assignments[seen:])
-
-        self._wait(lambda: len(self.results) >= results + 20 and has_ticked(), 0.05)
+        results, ticks = len(self.results) + PROGRESS, len(self._ticks) + 1
+        self._wait(lambda: len(self.results) >= results and len(self._ticks) >= ticks, 0.05)
 
     def wait_for_failures(self) -> None:
         """Wait until some more submissions have failed."""
