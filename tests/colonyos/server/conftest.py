@@ -12,6 +12,12 @@ if not all(map(find_spec, ["aiohttp", "coincurve"])):  # they have no wheels for
     collect_ignore_glob = ["test_*.py"]
 
 
+@pytest.fixture(autouse=True)
+def _no_proxy(monkeypatch):
+    """requests and websocket-client would otherwise use a proxy of the environment."""
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+
+
 @pytest.fixture
 def backend(backend):
     if backend is not EMBEDDED:

@@ -22,7 +22,7 @@ WAIT = int(DEADLINE)
 
 @pytest.fixture
 def sdk(site, monkeypatch):
-    """A client that ignores proxy settings, and can connect only to the site."""
+    """A client that can connect only to the site."""
     connect = socket.socket.connect
 
     def connect_to_site(connection, address):
@@ -30,7 +30,6 @@ def sdk(site, monkeypatch):
         connection.settimeout(DEADLINE)
         connect(connection, address)
 
-    monkeypatch.setenv("no_proxy", "127.0.0.1")
     monkeypatch.setattr(socket.socket, "connect", connect_to_site)
     return pycolonies.Colonies("127.0.0.1", site.port)
 

@@ -35,7 +35,7 @@ def post(client, body: bytes | dict) -> tuple[int, object]:
 @contextmanager
 def subscription(port: int, body: bytes | str):
     """Yield a WebSocket on which the request has been sent."""
-    socket = create_connection(f"ws://127.0.0.1:{port}/pubsub", DEADLINE, http_no_proxy=["*"])
+    socket = create_connection(f"ws://127.0.0.1:{port}/pubsub", DEADLINE)
     try:
         socket.send(body)
         yield socket

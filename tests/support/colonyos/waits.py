@@ -23,7 +23,7 @@ class Socket:
 
     def __init__(self, port: int, **options) -> None:
         url = f"ws://127.0.0.1:{port}/pubsub"
-        self.raw = websocket.create_connection(url, DEADLINE, http_no_proxy=["*"], **options)
+        self.raw = websocket.create_connection(url, DEADLINE, **options)
 
     def subscribe(self, identity, type, /, timeout=LONG, **fields) -> Socket:
         self.raw.send(identity.envelope(type, timeout=timeout, **fields))
