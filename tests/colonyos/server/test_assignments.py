@@ -257,7 +257,8 @@ def test_a_shutdown_ends_long_polls_like_a_timeout_and_refuses_new_ones(site):
     assert state_of(site, id) == WAITING
 
 
-@pytest.mark.parametrize("seed", [1, *[pytest.param(n, marks=pytest.mark.slow) for n in (2, 3)]])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
 def test_each_process_is_delivered_once_while_executors_disconnect(site, seed):
     """A client that leaves closes only its half, so it still sees any reply that was sent."""
     count, received, chance = 150 if seed == 1 else 600, [], random.Random(seed)

@@ -72,6 +72,7 @@ def test_a_directory_of_the_adapter_is_served_once_it_is_unlocked(tmp_path):
         assert server.ready["key_file"]
 
 
+@pytest.mark.slow
 def test_metrics_and_graceful_shutdown(tmp_path):
     owner = Identity()
     flags = "--http", "127.0.0.1:0", "--sync-writes"
@@ -106,6 +107,7 @@ def test_metrics_and_graceful_shutdown(tmp_path):
     assert server.returncode == 0 and not TROUBLE.search(log), log
 
 
+@pytest.mark.slow
 def test_tls_without_client_certificates_and_with_renewal(tmp_path):
     pytest.importorskip("cryptography")
     authority = Authority(tmp_path / "tls", "old", "new")

@@ -43,8 +43,8 @@ class Ledger:
                 assert (process.state, process.output) == (SUCCESS, [id])
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(4, marks=pytest.mark.slow)])
-def test_acknowledged_work_survives_a_kill_under_load(tmp_path, rounds):
+@pytest.mark.slow
+def test_acknowledged_work_survives_a_kill_under_load(tmp_path):
     owner, ledger, executor = Identity(), Ledger(), None
 
     def load(port):
@@ -52,7 +52,7 @@ def test_acknowledged_work_survives_a_kill_under_load(tmp_path, rounds):
             for _ in attempts():
                 ledger.run_one(client, executor)
 
-    for round in range(1, rounds + 1):
+    for round in range(1, 5):
         with ThreadPoolExecutor() as pool, Server(tmp_path, COLONIES_SERVER_ID=owner.id) as server:
             executor = executor or add_colony(server.connect(), owner)[1]
             loads = [pool.submit(load, server.port) for _ in range(4)]

@@ -108,6 +108,7 @@ def test_a_bad_request_gets_an_error_reply(site, dial, request_, status):
         assert status_from(peer) == status
 
 
+@pytest.mark.slow
 def test_damaged_requests_do_not_disturb_the_server(site, dial):
     chance = random.Random(1)
     chunks = b"%x\r\n%b\r\n0\r\n\r\n" % (len(VERSION), VERSION)
