@@ -5,16 +5,15 @@ One transaction submits the workflow and sets the next run, so concurrent caller
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, QueryError, SchemaError
 from velocity.py.colonyos.automation.crons import cron_of
 from velocity.py.colonyos.constants import FAILED, SUCCESS, ZERO_TIME
-from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
@@ -23,7 +22,7 @@ from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Cron
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
-from velocity.py.colonyos.workflows.graph_transitions import resolve_graph, update_or_fail
+from velocity.py.colonyos.workflows.graph_transitions import fail_for_input
 from velocity.py.colonyos.workflows.workflows import new_workflow
 
 
@@ -51,7 +50,7 @@ class CronRuns(Store):
         due = data.crons.find({"nextrun": {"$lt": utc(moment, "now")}})
 
         def start(document: Document) -> Iterator[ProcessGraph]:
-            graph = self._atomically(partial(_look, data, document.id, moment))
+            graph = self._run(partial(_look, data, document.id, moment))
             if graph is not None:
                 yield graph
 
@@ -78,19 +77,33 @@ class CronRuns(Store):
         moment = clock() if now is None else now
         utc(moment, "now")  # raises if it is not aware
 
-        def step(run: Step) -> ProcessGraph | None:
+        def step(error: Exception | None, run: Step) -> ProcessGraph | None:
             found = run.get("crons", cron_id)
             if found is None:
                 raise NotFoundError(f"cron {cron_id!r} does not exist")
             cron = cron_of(found)
             # A concurrent run may be later than `moment`, and its time must not be scheduled again.
             later = cron.lastrun > utc(moment, "now") and cron.nextrun > cron.lastrun
-            return _start(data, run, cron, moment, cron.nextrun if later else None)
+            return _start(data, run, cron, moment, error, cron.nextrun if later else None)
 
-        return self._atomically(step)
+        return self._run(step)
+
+    def _run(
+        self, step: Callable[[Exception | None, Step], ProcessGraph | None]
+    ) -> ProcessGraph | None:
+        """If the previous output is too large as an input, record a failed run and continue.
+
+        An invalid expression or workflow makes the second attempt raise too.
+        """
+        try:
+            return self._atomically(partial(step, None))
+        except (SchemaError, QueryError) as error:
+            return self._atomically(partial(step, error))
 
 
-def _look(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:
+def _look(
+    data: Data, id: str, moment: datetime, error: Exception | None, step: Step
+) -> ProcessGraph | None:
     """Set a cron's first run time, or start its workflow if it is due."""
     found = step.get("crons", id)
     cron = None if found is None else cron_of(found)
@@ -100,17 +113,23 @@ def _look(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | N
             step.update("crons", id, {"nextrun": first})
             return None
     elif cron is not None and cron.has_expired(moment):
-        return _start(data, step, cron, moment)
+        return _start(data, step, cron, moment, error)
     step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
     return None
 
 
 def _start(
-    data: Data, step: Step, cron: Cron, local: datetime, nextrun: datetime | None = None
+    data: Data,
+    step: Step,
+    cron: Cron,
+    local: datetime,
+    error: Exception | None,
+    nextrun: datetime | None = None,
 ) -> ProcessGraph | None:
     """Start a cron's workflow, unless it has to wait for the one before.
 
-    The next run is `nextrun`, or else the first after `local`, in that time's zone.
+    The next run is `nextrun`, or else the first after `local`, in that time's zone. With the
+    `error` of an earlier attempt, the workflow gets no input and fails.
     """
     moment = utc(local, "now")  # deadlines are added to it, which other zones do on the wall clock
     previous = cron.prevprocessgraphid and step.get("processgraphs", cron.prevprocessgraphid)
@@ -124,11 +143,12 @@ def _start(
         WorkflowSpec.from_json(cron.workflowspec),
         cron.initiatorid,
         cron.initiatorname,
-        [],
+        _output(step, previous) if previous and error is None else [],
         moment,
     )
-    if previous and (output := _output(step, previous)):
-        _give_input(data, step, graph, output, moment)
+    if error is not None:
+        fail_for_input(data, step, graph.processgraphid, graph.processids, error, moment)
+        graph.state = FAILED
     run = {
         "nextrun": nextrun or cron.next_run(local),
         "lastrun": moment,
@@ -136,18 +156,6 @@ def _start(
     }
     step.update("crons", cron.cronid, run)
     return graph
-
-
-def _give_input(
-    data: Data, step: Step, graph: ProcessGraph, input: list[Any], moment: datetime
-) -> None:
-    """Roots that cannot hold the input fail, so that the run after this one can start."""
-    fields = {"in": list_text(input, "in")}
-    roots = [step.get("processes", id) for id in graph.rootprocessids]
-    stored = [update_or_fail(data, step, root, fields, moment) for root in roots]
-    if not all(stored):
-        resolve_graph(data, step, roots[0], moment)
-        graph.state = FAILED
 
 
 def _output(step: Step, graph: Document) -> list[Any]:

@@ -19,6 +19,7 @@ from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.serialization.json_values import write_json
+from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
@@ -29,6 +30,8 @@ from velocity.py.colonyos.workflows.workflows import new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
+CLUSTER_ARGS_MAX = 7 << 20  # bytes of JSON in all roots, which share one Raft log entry
+SMALL_ARG = 512  # bytes that are accepted without parsing the workflow
 
 
 class GeneratorRuns(Store):
@@ -43,17 +46,19 @@ class GeneratorRuns(Store):
 
         Raises:
             NotFoundError: If the generator does not exist.
-            SchemaError: If the argument exceeds 15 MiB as JSON.
+            SchemaError: If the argument exceeds 15 MiB as JSON. On a cluster node, the limit is
+                7 MiB divided by the number of the workflow's roots.
         """
         data = self._data
         check_texts(generator_id=generator_id, arg=arg)
-        if (size := _size(arg)) > ARGS_MAX:
-            raise SchemaError(f"arg must have at most {ARGS_MAX} bytes as JSON, got {size}")
+        size = _size(arg)
 
         def pack(step: Step) -> None:
             found = step.get("generators", generator_id) if generator_id else None
             if found is None:
                 raise NotFoundError(f"generator {generator_id!r} does not exist")
+            if size > SMALL_ARG and size > (room := _room(data, generator_of(found))):
+                raise SchemaError(f"arg must have at most {room} bytes as JSON, got {size}")
             if found["firstpack"] == ZERO_TIME:
                 step.update("generators", generator_id, {"firstpack": clock()})
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
@@ -72,7 +77,7 @@ class GeneratorRuns(Store):
         Each submission is a separate transaction, and concurrent callers submit a workflow once. A
         generator with an invalid `workflowspec` keeps its arguments and does not stop the others.
         The first error is raised after all generators are processed. A workflow gets fewer than
-        `trigger` arguments if they would exceed 15 MiB as JSON, and the others stay queued.
+        `trigger` arguments if they would exceed the limit of `pack_generator`. The rest wait.
 
         Args:
             now: A timezone-aware datetime. Defaults to the current time.
@@ -129,7 +134,7 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     if not generator.due(len(args), moment):
         step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
         return None
-    args = _fitting(args)
+    args = _fitting(args, _room(data, generator))
     graph = new_workflow(
         step,
         data,
@@ -146,10 +151,18 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     return graph
 
 
-def _fitting(args: list[Document]) -> list[Document]:
+def _room(data: Data, generator: Generator) -> int:
+    """Return the bytes that the arguments of one workflow can have as JSON."""
+    if not is_node(data.db):
+        return ARGS_MAX
+    functions = WorkflowSpec.from_json(generator.workflowspec).functionspecs
+    return CLUSTER_ARGS_MAX // max(1, sum(not each.conditions.dependencies for each in functions))
+
+
+def _fitting(args: list[Document], room: int) -> list[Document]:
     """Return the first arguments that fit in one workflow, and at least one."""
     totals = accumulate(_size(arg["arg"]) for arg in args)
-    return args[: max(1, sum(total <= ARGS_MAX for total in totals))]
+    return args[: max(1, sum(total <= room for total in totals))]
 
 
 def _size(arg: str) -> int:

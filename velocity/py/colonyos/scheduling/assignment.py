@@ -10,8 +10,8 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.errors import NotFoundError, PermissionDeniedError
-from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
+from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryError, SchemaError
+from velocity.py.colonyos.constants import APPROVED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -28,9 +28,9 @@ from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was
 from velocity.py.colonyos.storage.store import Data, Step, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import (
+    fail_for_input,
     parents_output,
     resolve_graph,
-    update_or_fail,
 )
 
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
@@ -63,7 +63,7 @@ class Assignment(ProcessQueue):
 
         This is `select_and_assign` with the executor's stored name, type and location. In the same
         transaction, a process in a graph receives its parents' outputs as its input and the graph
-        is resolved. If that input is too large to store, the process fails and the next one is
+        is resolved. If that input is too large to store, the graph fails and the next process is
         assigned. Resources are unlimited by default.
 
         Args:
@@ -101,11 +101,7 @@ class Assignment(ProcessQueue):
             return None
         document = cached.claim.take((data.sequence.next(),))
         if document is False:  # the first belongs to a graph, or the claim has no plan yet
-            assign = partial(_assign, data, key, (cpu, memory, storage))
-            while (document := self._atomically(assign)) is not None and document[
-                "state"
-            ] == FAILED:
-                continue
+            document = self._assign_in_step(data, key, (cpu, memory, storage))
             if document is not None and data.unwritten is None:  # the step wrote the heartbeat
                 return process_of(data, document)
         elif approved and document is not None and was_removed(data, cached.executor):
@@ -115,6 +111,19 @@ class Assignment(ProcessQueue):
             return None
         cached.heartbeat.record(data, document)
         return None if document is None else process_of(data, document)
+
+    def _assign_in_step(
+        self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]
+    ) -> Document | None:
+        """A process that cannot hold its input must not stay at the head of the queue."""
+        while True:
+            with_input: list[Document] = []
+            try:
+                return self._atomically(partial(_assign, data, key, sizes, with_input))
+            except (SchemaError, QueryError) as error:  # too large for a document or a Raft entry
+                if not with_input:
+                    raise
+                self._atomically(partial(_fail, data, with_input[0]["processgraphid"], error))
 
     def _cache_executor(
         self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]
@@ -143,9 +152,14 @@ class Assignment(ProcessQueue):
 
 
 def _assign(
-    data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int], step: Step
+    data: Data,
+    key: tuple[Any, ...],
+    sizes: tuple[int, int, int],
+    with_input: list[Document],
+    step: Step,
 ) -> Document | None:
-    """assign_process as a transaction. The process is FAILED if it cannot hold its input."""
+    """assign_process as a transaction. Adds the process to `with_input` if it gets an input."""
+    with_input.clear()
     colony_name, executor_id, approved = key[:3]
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
@@ -168,10 +182,18 @@ def _assign(
         step.update("executors", executor.id, {"lastheardfromtime": moment})
     process = found[0]
     taken = claimed(executor["executorid"], moment, data.sequence.next())
-    update_or_fail(data, step, process, {**taken, **parents_output(step, process)}, moment)
+    input = parents_output(step, process)
+    if input.get("in") and process["processgraphid"]:
+        with_input.append(process)
+    step.update("processes", process.id, {**taken, **input})
     resolve_graph(data, step, process, moment)
     assigned: Document = step.get("processes", process.id)
     return assigned
+
+
+def _fail(data: Data, graph_id: str, error: Exception, step: Step) -> None:
+    members = step.find_committed("processes", {"processgraphid": graph_id})
+    fail_for_input(data, step, graph_id, [each.id for each in members], error, now())
 
 
 def _executor(data: Data, colony_name: str, executor_id: str, approved: bool) -> Document:

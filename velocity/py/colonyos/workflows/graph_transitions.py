@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import SchemaError
+from velocity.py.colonyos.constants import FAILED, RUNNING, WAITING
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of, stored_process
 from velocity.py.colonyos.processes.transitions import failed, put_in_state
@@ -56,22 +56,20 @@ def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -
     graph.resolve()
 
 
-def update_or_fail(
-    data: Data, step: Step, process: Document, fields: dict[str, Any], moment: datetime
-) -> bool:
-    """Set fields that include a process's input, or fail the process if the input is too large.
+def fail_for_input(
+    data: Data, step: Step, graph_id: str, ids: list[str], error: Exception, moment: datetime
+) -> None:
+    """Fail a graph and its unfinished processes, because their input is too large to store.
 
-    Returns False if it has failed. The caller must resolve the graph.
+    Unlike resolve_graph, this does not write finished processes, whose outputs may exceed the size
+    of a transaction in a cluster.
     """
-    try:
-        step.update("processes", process.id, fields)
-    except SchemaError as error:
-        if "in" not in fields:
-            raise
-        reasons = [f"cannot store the input: {error}"]
-        step.update("processes", process.id, failed(process, reasons, moment, data.sequence.next()))
-        return False
-    return True
+    reasons = [f"the workflow cannot store the input of a process: {error}"]
+    for id in ids:
+        process = step.get("processes", id)
+        if process is not None and process["state"] in (WAITING, RUNNING):
+            step.update("processes", id, failed(process, reasons, moment, data.sequence.next()))
+    put_graph_in_state(step, graph_id, FAILED, moment)
 
 
 def parents_output(step: Step, process: Document) -> dict[str, Any]:
