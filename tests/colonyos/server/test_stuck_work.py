@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from datetime import datetime, timedelta, timezone
+from functools import partial
 
 import pytest
 
 from bench.colonyos.client import Identity
+from support.colonyos.programs import Server, add_colony, node_flags
 from support.colonyos.sites import COLONY, memory_site, spec, status_of
 from velocity.colonyos import Cron, Generator
 from velocity.py.colonyos.constants import FAILED, SUCCESS, WAITING
@@ -45,6 +47,26 @@ def test_a_process_whose_input_is_too_large_fails_and_does_not_block_the_queue(s
     (failed,) = site.call(site.user, "getprocesses", colonyname=COLONY, state=FAILED, count=9)
     assert failed["spec"]["nodename"] == "join" and "too large" in failed["errors"][0]
     assert site.adapter.get_process_graph_by_id(graph).state == FAILED
+
+
+@pytest.mark.slow
+def test_an_input_that_exceeds_a_raft_log_entry_does_not_block_the_queue(tmp_path):
+    pytest.importorskip("pysyncobj")
+    root = Identity()
+    with Server(tmp_path, *node_flags(1)["n1"], COLONIES_SERVER_ID=root.id) as server:
+        client = server.connect()
+        call = partial(client.call, add_colony(client, root)[1])
+        claim = partial(call, "assignprocess", colonyname=COLONY, timeout=-1)
+        join = spec(nodename="join", conditions={"dependencies": ["a", "b"]})
+        last = spec(nodename="last", conditions={"dependencies": ["join"]})
+        workflow = {"colonyname": COLONY, "functionspecs": [*PARENTS, join, last]}
+        call("submitworkflowspec", spec=workflow)
+        for _ in PARENTS:
+            call("closesuccessful", processid=claim()["processid"], out=["x" * (4 << 20)])
+        behind = call("submitfuncspec", spec=spec())["processid"]
+        assert claim()["processid"] == behind
+        counts = call("getcolonystats", colonyname=COLONY)
+        assert (counts["failedworkflows"], counts["waitingprocesses"]) == (1, 0)
 
 
 @pytest.mark.slow
