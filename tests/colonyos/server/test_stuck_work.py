@@ -50,19 +50,22 @@ def test_a_process_whose_input_is_too_large_fails_and_does_not_block_the_queue(s
 
 
 @pytest.mark.slow
-def test_an_input_that_exceeds_a_raft_log_entry_does_not_block_the_queue(tmp_path):
+@pytest.mark.parametrize("parents", [["a", "b"], ["a"]], ids=["input", "closefailed"])
+def test_a_workflow_whose_outputs_exceed_a_raft_log_entry_can_fail(tmp_path, parents):
     pytest.importorskip("pysyncobj")
     root = Identity()
     with Server(tmp_path, *node_flags(1)["n1"], COLONIES_SERVER_ID=root.id) as server:
         client = server.connect()
         call = partial(client.call, add_colony(client, root)[1])
         claim = partial(call, "assignprocess", colonyname=COLONY, timeout=-1)
-        join = spec(nodename="join", conditions={"dependencies": ["a", "b"]})
+        join = spec(nodename="join", conditions={"dependencies": parents})
         last = spec(nodename="last", conditions={"dependencies": ["join"]})
         workflow = {"colonyname": COLONY, "functionspecs": [*PARENTS, join, last]}
         call("submitworkflowspec", spec=workflow)
         for _ in PARENTS:
             call("closesuccessful", processid=claim()["processid"], out=["x" * (4 << 20)])
+        if parents == ["a"]:
+            call("closefailed", processid=claim()["processid"], errors=["e"])
         behind = call("submitfuncspec", spec=spec())["processid"]
         assert claim()["processid"] == behind
         counts = call("getcolonystats", colonyname=COLONY)

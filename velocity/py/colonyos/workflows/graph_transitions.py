@@ -59,12 +59,19 @@ def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -
 def fail_for_input(
     data: Data, step: Step, graph_id: str, ids: list[str], error: Exception, moment: datetime
 ) -> None:
-    """Fail a graph and its unfinished processes, because their input is too large to store.
+    """Fail a graph because the input of one of its processes is too large to store."""
+    reasons = [f"the workflow cannot store the input of a process: {error}"]
+    fail_unfinished(data, step, graph_id, ids, reasons, moment)
+
+
+def fail_unfinished(
+    data: Data, step: Step, graph_id: str, ids: list[str], reasons: list[str], moment: datetime
+) -> None:
+    """Fail a graph, and those of the processes that have not finished.
 
     Unlike resolve_graph, this does not write finished processes, whose outputs may exceed the size
     of a transaction in a cluster.
     """
-    reasons = [f"the workflow cannot store the input of a process: {error}"]
     for id in ids:
         process = step.get("processes", id)
         if process is not None and process["state"] in (WAITING, RUNNING):

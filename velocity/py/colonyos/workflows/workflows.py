@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import SchemaError
+from velocity._core.errors import QueryError, SchemaError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
-from velocity.py.colonyos.constants import CANCELLED, NOTSET, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, new_process, texts
@@ -41,7 +41,7 @@ from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSpec
 from velocity.py.colonyos.workflows.function_statistics import count_call
-from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
+from velocity.py.colonyos.workflows.graph_transitions import fail_unfinished, resolve_graph
 from velocity.py.colonyos.workflows.graphs import graph_document, graph_of, put_graph_in_state
 from velocity.py.config.settings import Config
 
@@ -220,7 +220,7 @@ class Workflows(Store):
         if seen is None or not (seen["processgraphid"] or counted):  # the graph id is fixed
             return apply_transition(data, process_id, changes)
 
-        def step(run: Step) -> Changed | None:
+        def step(run: Step, is_too_large: bool = False) -> Changed | None:
             stored = run.get("processes", process_id)
             if stored is None:
                 return None
@@ -231,11 +231,17 @@ class Workflows(Store):
             run.update("processes", process_id, fields)
             if counted:
                 count_call(data, run, stored, moment)
-            if fields["state"] != WAITING:
+            if is_too_large and fields["state"] == FAILED and (id := stored["processgraphid"]):
+                members = run.find_committed("processes", {"processgraphid": id})
+                fail_unfinished(data, run, id, [each.id for each in members], [], moment)
+            elif fields["state"] != WAITING:
                 resolve_graph(data, run, stored, moment)
             return stored, fields
 
-        return self._atomically(step)
+        try:
+            return self._atomically(step)
+        except (SchemaError, QueryError):  # failing every process may exceed a Raft log entry
+            return self._atomically(lambda run: step(run, is_too_large=True))
 
 
 def new_workflow(
