@@ -235,7 +235,7 @@ close_successful(process_id, output=None, *, statistics=False, executor_id=None)
     -> tuple[float, float]
 close_failed(process_id, errs, *, executor_id=None)
 approve_executor_by_name(colony_name, executor_name); reject_executor_by_name(colony_name, executor_name)
-write_heartbeats(waiting=()); check_workflow(colony_name, workflowspec)
+write_heartbeats(waiting=()); check_workflow(colony_name, workflowspec, *, initiatorname="")
 remove_stale_executors(seconds, now=None, *, keep_busy=False) -> list[Executor]
 add_child(process_graph_id, parent_process_id, child_process_id, process, executor_id, insert=False)
     -> Process

@@ -128,3 +128,11 @@ def test_an_executor_is_not_stale_right_after_a_long_process(site):
     adapter.db["processes"].update(id, {"endtime": end})
     assert adapter.remove_stale_executors(3600, end + hour / 2, keep_busy=True) == []
     assert len(adapter.remove_stale_executors(3600, end + 2 * hour, keep_busy=True)) == 1
+
+
+def test_a_cron_is_rejected_if_its_processes_could_not_store_the_initiator(site):
+    colony, workflow = "c" * 300, json.dumps({"functionspecs": [spec("")]})
+    site.add_colony(colony)
+    cron = {"colonyname": colony, "interval": 9, "workflowspec": workflow}
+    assert status_of(site, site.add_user("u" * 710, colony), "addcron", cron=cron) == 400
+    assert status_of(site, site.add_user("u" * 600, colony), "addcron", cron=cron) == 200

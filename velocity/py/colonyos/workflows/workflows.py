@@ -87,20 +87,25 @@ class Workflows(Store):
             )
         )
 
-    def check_workflow(self, colony_name: str, workflowspec: WorkflowSpec) -> None:
+    def check_workflow(
+        self, colony_name: str, workflowspec: WorkflowSpec, *, initiatorname: str = ""
+    ) -> None:
         """Check that `add_workflow` would accept a workflow, without submitting it.
 
         Args:
             colony_name: The colony's name.
             workflowspec: The workflow.
+            initiatorname: The submitter's name, which shares a size limit with the colony's.
 
         Raises:
             SchemaError: As for `add_workflow`.
         """
         data = self._data
-        check_text(colony_name, "colony_name")
+        check_texts(colony_name=colony_name, initiatorname=initiatorname)
         with self._begin() as step:
-            graph = new_workflow(step, data, colony_name, workflowspec, "", "", None, now())
+            graph = new_workflow(
+                step, data, colony_name, workflowspec, "", initiatorname, None, now()
+            )
             processes = [step.get("processes", id) for id in graph.processids]
             step.rollback()
         with VelocityDB(Config(storage_mode="memory-only")) as db:  # only a write checks index keys

@@ -44,7 +44,7 @@ def workflow_to_store(request: Request, colony_name: str, text: str) -> str:
     check_workflow_spec(workflow)
     for spec in workflow.functionspecs:
         _check_indexed_texts(spec)
-    request.adapter.check_workflow(colony_name, workflow)
+    request.adapter.check_workflow(colony_name, workflow, initiatorname=request.caller_name)
     return without_lone_surrogates(text)
 
 
