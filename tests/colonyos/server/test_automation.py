@@ -10,7 +10,6 @@ import pytest
 from support.colonyos.sites import COLONY, open_site, spec, status_of
 from support.colonyos.work import assign, chain
 from velocity.colonyos import Cron
-from velocity.py.colonyos.server.messages.specs import INDEXED_TEXT_MAX
 
 KINDS = ["cron", "generator"]
 
@@ -49,7 +48,7 @@ def test_a_workflow_that_could_not_run_is_rejected(site, kind):
     assert status(chain("a", colony="other")) == 403
     assert status(workflowspec="") == status(workflowspec="[" * 100_000) == 400
     assert status(chain()) == status(chain("a", priority=50_001)) == 400
-    assert status(chain("a", args=[10**400])) == status(chain("a", label="å" * 129)) == 400
+    assert status(chain("a", args=[10**400])) == status(chain("a", label="å" * 513)) == 400
     for conditions in ({"dependencies": ["absent"]}, {"mem": "much"}):
         assert status({"functionspecs": [spec(conditions=conditions)]}) == 400
     assert site.call(site.user, f"get{kind}s", colonyname=COLONY, count=1) == []
@@ -61,8 +60,8 @@ def test_a_lone_surrogate_in_a_workflow_is_replaced(site, kind):
     assert json.loads(added["workflowspec"]) == chain("a", args=["\ufffd"])
 
 
-def test_a_cron_with_the_longest_texts_runs(site):
-    text = "x" * INDEXED_TEXT_MAX
+def test_a_cron_with_long_texts_runs(site):
+    text = "x" * 300  # three of them share an index key
     where = {"locationname": text, "executornames": [text]}
     longest = spec(executortype=text, conditions=where, label=text, env={text: ""})
     id = site.call(site.user, "addcron", cron=given({"functionspecs": [longest]}))["cronid"]

@@ -10,7 +10,6 @@ from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
 PRIORITY_MAX = 50_000  # in both directions
 CHANNELS_MAX = 100  # of a process
 WORKFLOW_MAX = 10_000  # function specifications, which one transaction stores
-INDEXED_TEXT_MAX = 256  # bytes; three such texts and the colony share an index key of 1,024
 
 
 def check_function_spec(spec: FunctionSpec) -> None:
@@ -42,18 +41,5 @@ def workflow_to_store(request: Request, colony_name: str, text: str) -> str:
     workflow = WorkflowSpec.read(decode_object(text.encode(), "workflowspec"), True)
     check_same_colony(workflow.colonyname, colony_name, "the workflow")
     check_workflow_spec(workflow)
-    for spec in workflow.functionspecs:
-        _check_indexed_texts(spec)
     request.adapter.check_workflow(colony_name, workflow, initiatorname=request.caller_name)
     return without_lone_surrogates(text)
-
-
-def _check_indexed_texts(spec: FunctionSpec) -> None:
-    """Only a commit checks the size of an index key, so `check_workflow` does not."""
-    where = spec.conditions
-    texts = (spec.label, where.executortype, where.locationname, *where.executornames, *spec.env)
-    if (longest := max(len(text.encode()) for text in texts)) > INDEXED_TEXT_MAX:
-        raise bad_request(
-            "a label, executor type, executor name, location or env name must have at most "
-            f"{INDEXED_TEXT_MAX} bytes, got {longest}"
-        )
