@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from support.colonyos.processes import COLONY, add, spec, stored
-from velocity import NotFoundError
+from velocity import UniqueError
 from velocity.py.colonyos import FAILED, ColonyOSAdapter, Cron, Generator, WorkflowSpec
 from velocity.py.colonyos.storage.sequence import BLOCK
 from velocity.py.colonyos.storage.store import now
@@ -90,7 +90,20 @@ def test_broken_graph_does_not_stop_other_timeouts(adapter):
     graph = adapter.add_workflow(COLONY, WorkflowSpec(functionspecs=specs))
     adapter.remove_process_by_id(graph.processids[1])
     process = add(adapter, maxwaittime=1000)
-    with pytest.raises(NotFoundError):
+    adapter.time_out_processes(now() + HOUR)
+    assert stored(adapter, process).state == FAILED
+    assert adapter.get_process_by_id(graph.processids[0]).state == FAILED
+    assert adapter.get_process_graph_by_id(graph.processgraphid).state == FAILED
+
+
+def test_error_does_not_stop_other_timeouts(adapter):
+    workflow = WorkflowSpec(functionspecs=[spec(nodename="a", maxwaittime=1)])
+    adapter.add_workflow(COLONY, workflow)
+    adapter.time_out_processes(now() + HOUR)
+    adapter.add_workflow(COLONY, workflow)
+    adapter.db["processgraphs"].create_index("state", unique=True)  # no second graph can fail
+    process = add(adapter, maxwaittime=1000)
+    with pytest.raises(UniqueError):
         adapter.time_out_processes(now() + HOUR)
     assert stored(adapter, process).state == FAILED
 

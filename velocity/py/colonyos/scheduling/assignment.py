@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryError, SchemaError
-from velocity.py.colonyos.constants import APPROVED, REJECTED, UNREGISTERED
+from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -115,11 +115,13 @@ class Assignment(ProcessQueue):
     def _assign_in_step(
         self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]
     ) -> Document | None:
-        """A process that cannot hold its input must not stay at the head of the queue."""
+        """Skips a process that cannot hold its input, or whose graph fails when it is resolved."""
         while True:
             with_input: list[Document] = []
             try:
-                return self._atomically(partial(_assign, data, key, sizes, with_input))
+                document = self._atomically(partial(_assign, data, key, sizes, with_input))
+                if document is None or document["state"] != FAILED:
+                    return document
             except (SchemaError, QueryError) as error:  # too large for a document or a Raft entry
                 if not with_input:
                     raise

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.constants import FAILED, RUNNING, WAITING
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of, stored_process
@@ -46,14 +47,22 @@ class TransactionStorage:
 
 
 def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -> None:
-    """Resolve the graph, if any, of a process that this transaction has changed."""
+    """Resolve the graph, if any, of a process that this transaction has changed.
+
+    A graph that lacks a process fails. Retention removes processes, and an imported site can have
+    workflows that the ColonyOS server stored only in part.
+    """
     id = process["processgraphid"]
     document = step.get("processgraphs", id) if id else None
     if document is None:
         return
     graph = graph_of(document)
     graph.set_storage(TransactionStorage(data, step, moment))
-    graph.resolve()
+    try:
+        graph.resolve()
+    except NotFoundError as error:
+        members = step.find_committed("processes", {"processgraphid": id})
+        fail_unfinished(data, step, id, [each.id for each in members], [str(error)], moment)
 
 
 def fail_for_input(
