@@ -102,8 +102,10 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     return status;
 }
 
-/* The health check reports the last failure until a store succeeds. */
+/* The health check reports the last failure until a store succeeds. A read-only engine refuses
+ * every store, which is not a failure of the disk and must not be retried. */
 static vel_status record_result(vel_engine *e, vel_status status, const vel_error *error) {
+    if (e->options.read_only) return status;
     pthread_mutex_lock(&e->commit_lock);
     snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
     pthread_mutex_unlock(&e->commit_lock);
