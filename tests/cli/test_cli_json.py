@@ -10,7 +10,7 @@ from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
-WITHOUT_JSON = {"cluster", "completion", "delete", "drop", "export", "shell"}
+WITHOUT_JSON = {"cluster", "colonyos", "completion", "delete", "drop", "export", "shell"}
 
 PRINTING = {
     "status": (["status"], {"ok": True, "documents": 3, "collections": 1, "in_use": None}),

@@ -114,6 +114,7 @@ def test_a_subscription_must_use_the_websocket(scene):
     assert (status, error["message"]) == (400, "subscribeprocessesmsg must be sent to /pubsub")
 
 
+@pytest.mark.unsampled
 @pytest.mark.parametrize("type", ALLOWED)
 def test_a_message_is_accepted_from_exactly_its_roles(scene, type):
     if type == "resumeassignments":
