@@ -110,6 +110,8 @@ class ReplicaNode:
         self.apply()
         self.world.interleave()
 
+    before_read = read_barrier  # simulated calls have no RequestScope
+
     def write(self, payload: bytes, timeout: float) -> Reply:
         self.world.interleave()  # between the evaluation and the proposal
         place = self.world.propose(payload)
