@@ -6,7 +6,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from velocity.py.colonyos.constants import NOTSET, ZERO_TIME
-from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
+from velocity.py.colonyos.server.access import (
+    COLONY,
+    MessageTable,
+    Request,
+    Role,
+    Target,
+    carried,
+    existing,
+)
 from velocity.py.colonyos.server.messages.specs import workflow_to_store
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.automation import Cron
@@ -19,7 +27,7 @@ def _load(request: Request) -> Cron:
     return existing(request.adapter.get_cron_by_id(id), "cron", id)
 
 
-_GIVEN = Target(lambda request: request.object("cron", Cron), lambda cron: cron.colonyname)
+_GIVEN = carried("cron", Cron)
 _STORED = Target(_load, _GIVEN.colony_of)
 
 

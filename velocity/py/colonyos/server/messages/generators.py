@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
+from velocity.py.colonyos.server.access import (
+    COLONY,
+    MessageTable,
+    Request,
+    Role,
+    Target,
+    carried,
+    existing,
+)
 from velocity.py.colonyos.server.messages.specs import workflow_to_store
 from velocity.py.colonyos.types.automation import Generator
 
@@ -16,9 +24,7 @@ def _load(request: Request) -> Generator:
     return existing(request.adapter.get_generator_by_id(id), "generator", id)
 
 
-_GIVEN = Target(
-    lambda request: request.object("generator", Generator), lambda generator: generator.colonyname
-)
+_GIVEN = carried("generator", Generator)
 _STORED = Target(_load, _GIVEN.colony_of)
 
 

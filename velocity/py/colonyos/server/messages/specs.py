@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+from velocity.py.colonyos.constants import PRIORITY_MAX, PRIORITY_MIN
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.protocol.decoding import decode_object, without_lone_surrogates
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
 
-PRIORITY_MAX = 50_000  # in both directions
 CHANNELS_MAX = 100  # of a process
 WORKFLOW_MAX = 10_000  # function specifications, which one transaction stores
 
 
 def check_function_spec(spec: FunctionSpec) -> None:
-    if abs(spec.priority) > PRIORITY_MAX:
+    if not PRIORITY_MIN <= spec.priority <= PRIORITY_MAX:
         raise bad_request(
-            f"priority must be from {-PRIORITY_MAX} to {PRIORITY_MAX}, got {spec.priority}"
+            f"priority must be from {PRIORITY_MIN} to {PRIORITY_MAX}, got {spec.priority}"
         )
     if len(spec.channels) > CHANNELS_MAX:
         raise bad_request(

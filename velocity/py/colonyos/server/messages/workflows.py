@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
-from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
+from velocity.py.colonyos.server.access import (
+    COLONY,
+    MessageTable,
+    Request,
+    Role,
+    Target,
+    carried,
+    existing,
+)
 from velocity.py.colonyos.server.messages.listings import count_of, for_state
 from velocity.py.colonyos.server.messages.specs import (
     check_function_spec,
@@ -29,7 +37,7 @@ def _load_graph(request: Request) -> ProcessGraph:
 
 
 _GRAPH = Target(_load_graph, lambda graph: graph.colonyname)
-_SPEC = Target(lambda request: request.object("spec", WorkflowSpec), lambda spec: spec.colonyname)
+_SPEC = carried("spec", WorkflowSpec)
 _PARENT = Target(
     lambda request: load_process(request, request.text("parentprocessid")), colony_of_process
 )
