@@ -96,12 +96,14 @@ def test_broken_graph_does_not_stop_other_timeouts(adapter):
     assert adapter.get_process_graph_by_id(graph.processgraphid).state == FAILED
 
 
-def test_error_does_not_stop_other_timeouts(adapter):
+def test_error_does_not_stop_other_timeouts(adapter, request):
     workflow = WorkflowSpec(functionspecs=[spec(nodename="a", maxwaittime=1)])
     adapter.add_workflow(COLONY, workflow)
     adapter.time_out_processes(now() + HOUR)
     adapter.add_workflow(COLONY, workflow)
-    adapter.db["processgraphs"].create_index("state", unique=True)  # no second graph can fail
+    graphs = adapter.db["processgraphs"]
+    index = graphs.create_index("state", unique=True)  # no second graph can fail
+    request.addfinalizer(lambda: graphs.drop_index(index))  # later tests may reuse the database
     process = add(adapter, maxwaittime=1000)
     with pytest.raises(UniqueError):
         adapter.time_out_processes(now() + HOUR)
