@@ -16,6 +16,7 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
+from velocity.py.wire.features import Features
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
     ERROR,
@@ -46,6 +47,7 @@ class Connection(Channel):
         self.silence = SILENCE
         self.about: dict[str, Any] = {}  # the server's WELCOME
         self.instance, self.calls_only = b"", False  # fields of it that every call reads
+        self.features: Features = frozenset()  # the optional features that it lists
         self.gathers = False  # the server accepts concurrent writes on one connection
         self.mailbox: Mailbox | None = None  # faster than the socket
         self.fast_path_ready = False  # no TLS, and the mailbox has been negotiated

@@ -10,7 +10,7 @@ import contextlib
 import os
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from velocity._core.engine import detect_fork
@@ -31,6 +31,7 @@ from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
+from velocity.py.wire.features import Features, features_of
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 
@@ -114,14 +115,15 @@ class Pool:
     def exchange(
         self,
         kind: int,
-        payload: bytes,
+        payload: bytes | Callable[[Features], bytes],
         reads: bool,
         dedicated: DedicatedConnection | None = None,
         pinned: bool = False,
     ) -> Message:
         """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
         supplies and keeps the connection instead of the pool. A `pinned` request concerns the node
-        that receives it, so its failure causes no failover.
+        that receives it, so its failure causes no failover. If `payload` is a function, it is
+        called with the features of each connection that is tried.
         """
         start, failover = time.monotonic(), None
         end = None  # deadline for resending; the first attempt may take any time
@@ -129,7 +131,12 @@ class Pool:
         while True:
             connection = (dedicated and dedicated.take()) or self.take(end)
             try:
-                reply = connection.ask(kind, payload, reads)
+                request = payload(connection.features) if callable(payload) else payload
+            except BaseException:
+                (dedicated or self).keep(connection)
+                raise
+            try:
+                reply = connection.ask(kind, request, reads)
             except UnavailableError:  # this server is unresponsive: try another
                 if not others:
                     raise
@@ -284,6 +291,7 @@ class Pool:
             _, kind, payload = connection.receive()
             connection.about = about = read_welcome(kind, payload)
             connection.instance, connection.calls_only = about["instance"], about["calls_only"]
+            connection.features = features_of(about)
             connection.gathers = about.get("gathers", False)
             connection.silence = _silence(self.timeout)
             connected.settimeout(connection.silence)

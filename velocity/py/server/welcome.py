@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import weakref
+from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import embedded_backend, engine_of
+from velocity.py.wire.features import OFFERED
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD
 from velocity.py.wire.values import encoded
@@ -20,14 +22,18 @@ def instance_of(db: VelocityDB) -> bytes:
     return _instances.setdefault(engine_of(db).root, os.urandom(16))
 
 
-def welcome(db: VelocityDB, **more: Any) -> bytes:
-    """Return the payload of WELCOME, which describes the server."""
+def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
+    """Return the payload of WELCOME, which describes the server.
+
+    `features` are those that this connection has in addition to the ones of every server.
+    """
     about = {
         "instance": instance_of(db),
         "pid": os.getpid(),
         "calls_only": len(embedded_backend(db).admin.engines()) > 1,  # the fast path serves one
         "storage_mode": db.config.storage_mode.value,
         "capabilities": vars(db.capabilities),
+        "features": [*OFFERED, *features],
         "final_notice": True,  # an ERROR with id 0 follows the replies to all started requests
         **more,
     }

@@ -1,0 +1,24 @@
+"""Optional features of the wire protocol, which a server lists in its WELCOME.
+
+A client uses a feature only on a connection whose server has listed it, because a server rejects
+frames, methods and arguments that it does not support. The names are part of the protocol and never
+change. docs/internals/wire-protocol.md describes each.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+Features = frozenset[str]
+
+# The features that every server of this release offers.
+OFFERED: tuple[str, ...] = ()
+
+
+def features_of(about: Mapping[str, Any]) -> Features:
+    """Return the features in a WELCOME. The earliest releases list none."""
+    listed = about.get("features")
+    if type(listed) is not list:
+        return frozenset()
+    return frozenset(each for each in listed if type(each) is str)
