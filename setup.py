@@ -55,6 +55,7 @@ EXTENSIONS = {
     "document": ("base", "value", "python"),
     "filter": ("base", "value", "python", "eval"),
     "grouping": ("base", "value", "python", "eval"),
+    "limits": ("base",),
     "waiting": ("base",),
     "testing.memory": ("base", "heap"),
     "testing.storage": ("base", "value", "python", "log"),

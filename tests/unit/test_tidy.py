@@ -112,6 +112,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "filter_arguments",
         "foreign",
         "interrupts",
+        "limits",
         "suggestions",
         "waiting",
     )

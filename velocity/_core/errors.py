@@ -30,6 +30,13 @@ class QueryError(VelocityError, ValueError):
     """A filter, sort, update or pipeline is invalid. Also a `ValueError`."""
 
 
+class QueryTimeoutError(VelocityError):
+    """A query or a bulk write exceeded its `timeout` or the server's `query_timeout`.
+
+    Nothing was changed.
+    """
+
+
 class ConfigError(VelocityError, ValueError):
     """A setting is unknown or invalid. Also a `ValueError`."""
 
@@ -99,7 +106,10 @@ class BackupError(VelocityError, ValueError):
 
 
 class MemoryLimitError(VelocityError, MemoryError):
-    """An operation would exceed `max_memory`. Nothing was changed. Also a `MemoryError`."""
+    """An operation would exceed `max_memory`, or a server's `query_memory`.
+
+    Nothing was changed. Also a `MemoryError`.
+    """
 
 
 class DatabaseClosedError(VelocityError):

@@ -53,7 +53,8 @@ typedef enum VEL_NODISCARD {
     VEL_E_UNIQUE = -12,       /* another document has the key: see conflict */
     VEL_E_UNINDEXABLE = -13,        /* a document is unindexable, or the index itself is invalid */
     VEL_E_SCHEMA = -14,       /* a document does not conform to its collection's schema */
-    VEL_E_READ_ONLY = -15     /* a write to a database that was opened read-only */
+    VEL_E_READ_ONLY = -15,    /* a write to a database that was opened read-only */
+    VEL_E_STOPPED = -16       /* the call is cancelled or exceeds one of its limits (limits.h) */
 } vel_status;
 
 #define VEL_PATH_MAX 1024

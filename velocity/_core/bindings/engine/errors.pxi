@@ -1,5 +1,12 @@
 # Conversion of the core's statuses to exceptions. Included by engine.pyx.
 
+from velocity._core.limits cimport (
+    VEL_E_STOPPED, check_held, check_limits, limits_attach, raise_stopped,
+)
+
+limits_attach()
+
+
 cdef object text_of(const char *bytes):
     return bytes.decode("utf-8", "replace")
 
@@ -12,6 +19,8 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     """Raise the exception for a negative status. Reads *error only for statuses that set it."""
     if status == VEL_E_PYTHON:
         return -1
+    if <int>status == VEL_E_STOPPED:
+        raise_stopped()
     if status == VEL_E_NOMEM:
         raise MemoryError("out of memory")
     if status == VEL_E_MEMORY_LIMIT and e != NULL and not e.options.max_memory:

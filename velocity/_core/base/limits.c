@@ -1,0 +1,88 @@
+/* limits.c: see limits.h. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE  /* POLLRDHUP */
+#endif
+#include "base/limits.h"
+
+#include <poll.h>
+
+#define POLL_NS ((int64_t)50000000)  /* between two polls of a peer, and before the first */
+
+#ifndef POLLRDHUP
+#define POLLRDHUP 0  /* macOS reports the end of the input as POLLHUP */
+#endif
+
+static pthread_key_t key;  /* its value is the thread's list of limits */
+static bool has_key;       /* set while the module is imported */
+
+bool limits_create_key(pthread_key_t *created) {
+    if (!has_key) has_key = !pthread_key_create(&key, NULL);
+    *created = key;
+    return has_key;
+}
+
+void limits_use_key(pthread_key_t shared) {
+    key = shared;
+    has_key = true;
+}
+
+void limits_begin(vel_limits *l) {
+    *l = (vel_limits){.deadline = LIMITS_NO_DEADLINE, .memory = LIMITS_NO_BUDGET, .peer = -1};
+}
+
+vel_status limits_enter(vel_limits *l) {
+    vel_assert(has_key);
+    l->next = pthread_getspecific(key);
+    return pthread_setspecific(key, l) ? VEL_E_NOMEM : VEL_OK;
+}
+
+/* Coroutines leave their limits in any order. */
+void limits_leave(vel_limits *l) {
+    vel_limits *before = pthread_getspecific(key);
+    if (before == l) {
+        pthread_setspecific(key, l->next);  /* cannot fail: the thread has its slot */
+        return;
+    }
+    while (before && before->next != l) before = before->next;
+    if (before) before->next = l->next;
+}
+
+void limits_cancel(vel_limits *l) { atomic_set_release(&l->cancelled, 1); }
+
+vel_limits *limits_current(void) {
+    vel_limits *l = has_key ? pthread_getspecific(key) : NULL;
+    while (l && l->running && *l->running != l->owner) l = l->next;
+    return l;
+}
+
+static void poll_peer(vel_limits *l, int64_t now) {
+    struct pollfd peer = {.fd = l->peer, .events = POLLIN | POLLRDHUP};
+    if (l->next_poll && poll(&peer, 1, 0) > 0 && peer.revents & (POLLRDHUP | POLLHUP | POLLERR))
+        limits_cancel(l);
+    l->next_poll = now + POLL_NS;
+}
+
+static limit_kind exceeded(vel_limits *l) {
+    for (int64_t now = 0; l; l = l->outer) {
+        if (!now && (l->deadline != LIMITS_NO_DEADLINE || l->peer >= 0)) now = clock_monotonic_ns();
+        if (l->peer >= 0 && now >= l->next_poll) poll_peer(l, now);
+        if (atomic_get_acquire(&l->cancelled)) return LIMIT_CANCELLED;
+        if (now >= l->deadline) return LIMIT_TIME;
+    }
+    return LIMIT_NONE;
+}
+
+vel_status limits_check(void) {
+    vel_limits *l = limits_current();
+    limit_kind kind = l ? exceeded(l) : LIMIT_NONE;
+    if (vel_likely(!kind)) return VEL_OK;
+    l->exceeded = kind;
+    return VEL_E_STOPPED;
+}
+
+vel_status limits_hold(uint64_t bytes) {
+    vel_limits *l = limits_current();
+    if (vel_likely(!l || bytes <= l->memory)) return VEL_OK;
+    l->exceeded = LIMIT_MEMORY;
+    return VEL_E_STOPPED;
+}

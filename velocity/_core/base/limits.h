@@ -1,0 +1,58 @@
+/* limits.h: the bounds of the call that a thread is running: a deadline, a cancellation flag and a
+ * memory budget.
+ *
+ * Long loops call limits_check, and sorts, groups and results call limits_hold as they grow. Both
+ * return VEL_E_STOPPED, which is passed up like any error. Code that has begun to apply a write
+ * calls neither.
+ *
+ * Each extension module has its own copy of this layer. The copies find the same limits because
+ * they share one thread-specific key: see limits_attach in limits.pxd.
+ *
+ * Threads: limits belong to the thread that entered them. Any thread may call limits_cancel.
+ */
+#ifndef VEL_LIMITS_H
+#define VEL_LIMITS_H
+
+#include "base/base.h"
+
+#define LIMITS_NO_DEADLINE INT64_MAX
+#define LIMITS_NO_BUDGET UINT64_MAX
+
+typedef enum { LIMIT_NONE, LIMIT_TIME, LIMIT_CANCELLED, LIMIT_MEMORY } limit_kind;
+
+typedef struct vel_limits {
+    int64_t deadline;          /* monotonic ns */
+    uint64_t memory;           /* bytes for each sort, group table or result */
+    int peer;                  /* a socket whose peer cancels the call by disconnecting, or -1 */
+    struct vel_limits *outer;  /* the limits of the enclosing call, which also apply, or NULL */
+    /* Coroutines share a thread. If `running` is set, the limits apply only while *running equals
+     * `owner`. */
+    void *const *running;
+    const void *owner;
+    limit_kind exceeded;       /* the reason for the last VEL_E_STOPPED */
+    uint32_t cancelled;        /* atomic */
+    int64_t next_poll;         /* monotonic ns: when to poll `peer`; 0: not scheduled yet */
+    struct vel_limits *next;   /* in the thread's list, newest first */
+} vel_limits;
+
+/* Create the key, and return it. Call it once in a process. Returns false on failure. */
+bool limits_create_key(pthread_key_t *key);
+/* Use the key that another copy of this layer has created. */
+void limits_use_key(pthread_key_t key);
+
+/* Initialize limits that restrict nothing. The caller then sets their fields. */
+void limits_begin(vel_limits *l);
+/* Apply the limits to this thread until limits_leave. Returns VEL_OK or VEL_E_NOMEM. */
+vel_status limits_enter(vel_limits *l);
+void limits_leave(vel_limits *l);
+void limits_cancel(vel_limits *l);
+
+/* The limits of the running call, or NULL. */
+vel_limits *limits_current(void);
+/* Returns VEL_E_STOPPED if the call is cancelled or past its deadline. It reads the clock, so call
+ * it once for a batch of cheap steps. */
+vel_status limits_check(void);
+/* Returns VEL_E_STOPPED if one sort, group table or result may not have this size in total. */
+vel_status limits_hold(uint64_t bytes);
+
+#endif

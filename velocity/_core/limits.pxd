@@ -1,0 +1,41 @@
+# The limits of the running call, for other extension modules. See base/limits.h.
+
+from libc.stdint cimport int64_t, uint32_t, uint64_t
+
+cdef extern from "base/limits.h" nogil:
+    ctypedef unsigned long pthread_key_t
+    enum:
+        VEL_E_STOPPED
+        LIMIT_NONE, LIMIT_TIME, LIMIT_CANCELLED, LIMIT_MEMORY
+    const int64_t LIMITS_NO_DEADLINE
+    const uint64_t LIMITS_NO_BUDGET
+    ctypedef struct vel_limits:
+        int64_t deadline
+        uint64_t memory
+        int peer
+        vel_limits *outer
+        void **running
+        const void *owner
+        int exceeded
+        uint32_t cancelled
+    void limits_use_key(pthread_key_t key)
+    vel_limits *limits_current()
+    int limits_check()
+    int limits_hold(uint64_t bytes)
+
+cdef pthread_key_t shared_key() noexcept
+# Raise the exception for VEL_E_STOPPED.
+cdef int raise_stopped() except -1
+
+
+cdef inline void limits_attach() noexcept:
+    """Call this while a module is imported, if it checks limits in C or Cython."""
+    limits_use_key(shared_key())
+
+
+cdef inline int check_limits() except -1:
+    return raise_stopped() if limits_check() else 0
+
+
+cdef inline int check_held(uint64_t bytes) except -1:
+    return raise_stopped() if limits_hold(bytes) else 0

@@ -1,0 +1,274 @@
+"""The limits of the running call: a timeout, cancellation and a memory budget (base/limits.h)."""
+
+cimport cython
+from cpython.dict cimport PyDict_Next
+from cpython.object cimport PyObject
+from cpython.ref cimport Py_DECREF, Py_INCREF
+from libc.math cimport INFINITY
+
+from sys import getsizeof
+
+from velocity._core.errors import MemoryLimitError, QueryError, QueryTimeoutError
+
+cdef extern from "base/limits.h" nogil:
+    bint limits_create_key(pthread_key_t *key)
+    void limits_begin(vel_limits *l)
+    int limits_enter(vel_limits *l)
+    void limits_leave(vel_limits *l)
+    void limits_cancel(vel_limits *l)
+    int64_t clock_monotonic_ns()
+
+cdef extern from "Python.h":
+    """
+    /* Every asyncio task and greenlet has its own context. */
+    static void **running_context(void) { return (void **)&PyThreadState_Get()->context; }
+    """
+    void **running_context()
+    object PyContext_CopyCurrent()
+    Py_ssize_t Py_REFCNT(PyObject *o)
+
+DEF SECONDS_MAX = 1e8   # longer timeouts are infinite
+DEF SHARED_MIN = 8      # an object with this many references is counted as shared
+DEF DEPTH_MAX = 200     # of the containers that are measured
+
+cdef struct Scope:
+    vel_limits limits  # first, so that a pointer to it is one to the scope
+    PyObject *object   # the Limits
+
+cdef pthread_key_t key
+if not limits_create_key(&key):
+    raise MemoryError("cannot create a thread-specific key")
+
+
+cdef pthread_key_t shared_key() noexcept:
+    return key
+
+
+cdef Limits current():
+    """Return the innermost Limits. Limits that C code has entered never enclose Python code."""
+    cdef Scope *scope = <Scope *>limits_current()
+    return None if scope == NULL else <Limits>scope.object
+
+
+cdef double seconds_of(object timeout) except -1:
+    if timeout is None:
+        return INFINITY
+    seconds = timeout.total_seconds() if hasattr(timeout, "total_seconds") else timeout
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not seconds > 0:
+        raise QueryError(f"timeout must be a positive number of seconds, got {timeout!r:.80}")
+    return seconds if seconds < SECONDS_MAX else INFINITY
+
+
+@cython.final
+cdef class Limits:
+    cdef Scope scope
+    cdef Limits outer
+    cdef object context      # keeps the address in `owner` from being reused
+    cdef double seconds
+    cdef str remedy
+    cdef bint nested, entered
+    cdef list callbacks
+
+    def __cinit__(self, timeout=None, *, memory=None, int peer=-1, str remedy=None,
+                  bint nested=True):
+        limits_begin(&self.scope.limits)
+        self.scope.object = <PyObject *>self
+        self.scope.limits.peer, self.remedy, self.nested = peer, remedy, nested
+        self.seconds = seconds_of(timeout)
+        if self.seconds != INFINITY:
+            self.scope.limits.deadline = clock_monotonic_ns() + <int64_t>(self.seconds * 1e9)
+        if memory is not None:
+            self.scope.limits.memory = min(memory, LIMITS_NO_BUDGET)
+
+    def __enter__(self):
+        cdef vel_limits *own = &self.scope.limits
+        if self.entered:
+            raise RuntimeError("the limits are already in use")
+        self.outer = current() if self.nested else None
+        own.outer = NULL if self.outer is None else &self.outer.scope.limits
+        if own.outer != NULL:
+            own.memory = min(own.memory, own.outer.memory)
+        own.running = running_context()
+        if own.running[0] == NULL:
+            PyContext_CopyCurrent()  # creates the context
+        own.owner, self.context = own.running[0], <object>own.running[0]
+        if limits_enter(own):
+            raise MemoryError()
+        self.entered = True
+        Py_INCREF(self)  # the thread's list points into it
+        return self
+
+    def __exit__(self, kind, error, trace):
+        if self.entered:
+            limits_leave(&self.scope.limits)
+            self.entered, self.context = False, None
+            Py_DECREF(self)
+
+    def run(self, function, /, *args, **kwargs):
+        with self:
+            check_limits()
+            return function(*args, **kwargs)
+
+    def cancel(self):
+        with cython.critical_section(self):
+            limits_cancel(&self.scope.limits)
+            callbacks, self.callbacks = self.callbacks, None
+        for callback in callbacks or ():
+            callback()
+
+    @property
+    def cancelled(self):
+        return self.scope.limits.cancelled != 0
+
+
+@cython.final
+cdef class on_cancel:
+    cdef object callback
+
+    def __cinit__(self, callback):
+        self.callback = callback
+
+    def __enter__(self):
+        cdef Limits limits = current()
+        while limits is not None:
+            with cython.critical_section(limits):
+                limits.callbacks = [*(limits.callbacks or ()), self.callback]
+            limits = limits.outer
+        if limits_check():
+            self.__exit__(None, None, None)
+            raise_stopped()
+
+    def __exit__(self, kind, error, trace):
+        cdef Limits limits = current()
+        while limits is not None:
+            with cython.critical_section(limits):
+                if limits.callbacks:
+                    limits.callbacks = limits.callbacks[:len(limits.callbacks) - 1]
+            limits = limits.outer
+
+
+cdef Limits earliest():
+    """Return the limits of the running call that have the earliest deadline, or None."""
+    cdef Limits limits = current(), found = None
+    while limits is not None:
+        if limits.scope.limits.deadline < (
+                LIMITS_NO_DEADLINE if found is None else found.scope.limits.deadline):
+            found = limits
+        limits = limits.outer
+    return found
+
+
+def timeout_error():
+    cdef Limits limits = earliest()
+    remedy = "Add an index, narrow the query or increase the timeout"
+    if limits is None:
+        return QueryTimeoutError(f"the call exceeded its timeout. Nothing was changed. {remedy}")
+    return QueryTimeoutError(f"the call exceeded its timeout of {limits.seconds:.3g} s. Nothing "
+                             f"was changed. {limits.remedy or remedy}")
+
+
+cdef int raise_stopped() except -1:
+    cdef vel_limits *limits = limits_current()
+    if limits != NULL and limits.exceeded == LIMIT_MEMORY:
+        raise MemoryLimitError(
+            f"a sort, group or result of the query exceeds the server's query_memory "
+            f"({limits.memory:,} bytes). Nothing was changed. Add an index for the sort, pass a "
+            "limit, read the result with a cursor, or increase query_memory")
+    if limits != NULL and limits.exceeded == LIMIT_TIME:
+        raise timeout_error()
+    raise QueryTimeoutError("the call was cancelled. Nothing was changed")
+
+
+def is_limited():
+    return limits_current() != NULL
+
+
+def remaining():
+    cdef Limits limits = earliest()
+    if limits is None:
+        return None
+    return max(limits.scope.limits.deadline - clock_monotonic_ns(), 1) * 1e-9
+
+
+def check():
+    check_limits()
+
+
+def hold(size):
+    check_held(min(size, LIMITS_NO_BUDGET))
+
+
+def unlimited():
+    return Limits(nested=False)
+
+
+cdef uint64_t size_of(PyObject *value, int depth) except? 0:
+    """Estimate the bytes of a value and of the objects that it does not share with many others."""
+    cdef Py_ssize_t at = 0
+    cdef PyObject *item
+    cdef uint64_t size
+    if depth > DEPTH_MAX or (depth and Py_REFCNT(value) >= SHARED_MIN):
+        return 0
+    kind = type(<object>value)
+    if kind is int or kind is float:
+        return 32
+    if kind is str or kind is bytes:
+        return 48 + len(<object>value)
+    if kind is dict:
+        size = 120 + 32 * len(<dict>value)
+        while PyDict_Next(<object>value, &at, NULL, &item):
+            size += size_of(item, depth + 1)
+        return size
+    if kind is list or kind is tuple:
+        size = 56 + 8 * len(<object>value)
+        for each in <object>value:
+            size += size_of(<PyObject *>each, depth + 1)
+        return size
+    return getsizeof(<object>value)
+
+
+@cython.final
+cdef class Meter:
+    cdef uint64_t size
+    cdef readonly bint active
+
+    def __cinit__(self):
+        cdef vel_limits *limits = limits_current()
+        self.active = limits != NULL and limits.memory != LIMITS_NO_BUDGET
+
+    cpdef add(self, value):
+        if self.active:
+            self.size += 8 + size_of(<PyObject *>value, 0)
+            check_held(self.size)
+
+
+@cython.final
+cdef class _Checked:
+    cdef object items
+    cdef Meter meter
+
+    def __iter__(self):
+        return self
+
+    def __next__(self):
+        check_limits()
+        item = next(self.items)
+        if self.meter is not None:
+            self.meter.add(item)
+        return item
+
+
+cdef object checking(object items, bint metered):
+    if limits_current() == NULL:
+        return items
+    cdef _Checked found = _Checked.__new__(_Checked)
+    found.items, found.meter = iter(items), Meter() if metered else None
+    return found
+
+
+def checked(items):
+    return checking(items, False)
+
+
+def held(items):
+    return checking(items, True)
