@@ -77,6 +77,28 @@ def encode_bodies():
         corpus_file.add("id", f"id{number}", id.encode())
 
 
+def seed_edits():
+    from velocity._core.codec import Codec
+
+    codec = Codec()
+    codec.encode({f"n{n}": 0 for n in range(8)})  # the names of documents.h
+    body = codec.encode({"n0": {"n1": 1, "n2": "x" * 245}, "n3": [1, {"n4": 2.5}, [1]], "n5": "a"})
+    updates = {
+        "set": {"$set": {"n0.n1": {"n6": [1]}, "n3.5.new": 1}, "$unset": {"n0.n2": 1, "n3.0": 1}},
+        "numbers": {"$inc": {"n0.n1": 2**40, "n6": 1}, "$mul": {"n3.1.n4": 2, "n7.n0": 0.5}},
+        "order": {"$min": {"n3": [0]}, "$max": {"n0": {"n1": 2}}, "$currentDate": {"n5": True}},
+        "push": {"$push": {"n3": {"$each": [1, 2], "$position": 1, "$slice": -3}, "n6": 1}},
+        "sets": {"$addToSet": {"n3": {"$each": [1.0, {"n4": 2}]}}, "$setOnInsert": {"n0": 1}},
+        "pull": {"$pull": {"n3.2": 1}, "$pullAll": {"n6": [1]}, "$pop": {"n7": 1}},
+        "pop": {"$pop": {"n3": -1}},
+        "declined": {"$inc": {"n5.n0": 1}},
+    }
+    head = b"\x08" + len(body).to_bytes(2, "little") + body
+    for name, update in updates.items():
+        corpus_file.add("edit", name, head + codec.encode_edits(update))
+    corpus_file.add("edit", "invalid", head + body)
+
+
 def seed_readers():
     """Add seeds of two documents each. documents.h describes the encoding of paths, and each target
     describes the bytes before them."""
@@ -231,6 +253,7 @@ def main():
         cut_files(path, "compacted")
         seed_runs(path)
     encode_bodies()
+    seed_edits()
     seed_readers()
     seed_wire()
     seed_calls()

@@ -73,6 +73,15 @@ def body(data):
     assert codec.matches(merged, b) and codec.merge(merged, b) == merged
 
 
+def edit(data):
+    data = data.ljust(3, b"\0")
+    codec, (size,) = names_of(data[0] % 64), struct.unpack_from("<H", data, 1)
+    base = data[3 : 3 + size]
+    edited = codec.edit(base, data[3 + size :])
+    codec.validate(base)
+    codec.validate(edited or base)
+
+
 def decode(data):
     data = data.ljust(1, b"\0")
     codec, one = names_of(data[0] % 64), data[1:]
@@ -184,7 +193,7 @@ def backup(data):
 
 
 TARGETS = [
-    backup, segment, compressed, manifest, run, record, body, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
+    backup, segment, compressed, manifest, run, record, body, edit, decode, names, id, path, order, schema, rfc3339, *OF_WIRE,
 ]  # fmt: skip
 
 

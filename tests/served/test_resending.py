@@ -38,11 +38,12 @@ def answer(db, payload, *rest):
     return reply
 guard.answer = answer
 """
-MERGE = {"$merge": {"into": "c", "whenMatched": [{"$set": {"n": {"$add": ["$n", 1]}}}]}}
+INCREMENT = [{"$set": {"n": {"$add": ["$n", 1]}}}]  # a pipeline, which Python executes
+MERGE = {"$merge": {"into": "c", "whenMatched": INCREMENT}}
 # By a word in its request: a call, and a check that it was applied exactly once.
 CALLS = {
-    b"$inc": (
-        lambda db: db["c"].update("a", {"$inc": {"n": 1}}),
+    b"$add": (
+        lambda db: db["c"].update("a", INCREMENT),
         lambda db: db["c"]["a"]["n"] == 1,
     ),
     b"$merge": (lambda db: db["c"].aggregate(iter([MERGE])), lambda db: db["c"]["a"]["n"] == 1),
@@ -91,9 +92,9 @@ config, kept = db.config, open_handle(db.config)
 db.close()
 db = velocity.VelocityDB(config)
 """)
-    owner.do(DIE.format(word=b"$inc", after=True))
+    owner.do(DIE.format(word=b"$add", after=True))
     with pytest.raises(velocity.UnavailableError, match="unknown"):
-        db["c"].update("a", {"$inc": {"n": 1}})
+        db["c"].update("a", INCREMENT)
     assert db["c"]["a"]["n"] == 1
 
 
@@ -222,10 +223,10 @@ def test_lost_write_has_an_unknown_outcome_without_request_marks(owner, tmp_path
     (tmp_path / "data" / "SHARED").unlink()
     if content is not None:
         (tmp_path / "data" / "SHARED").write_bytes(content)
-    owner.do(DIE.format(word=b"$inc", after=True))
+    owner.do(DIE.format(word=b"$add", after=True))
     with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
         with pytest.raises(velocity.UnavailableError, match="unknown"):
-            db["c"].update("a", {"$inc": {"n": 1}})
+            db["c"].update("a", INCREMENT)
         assert db["c"]["a"]["n"] == 1
 
 

@@ -85,6 +85,12 @@ class Codec:
     def merge(self, base: bytes, changes: bytes) -> bytes:
         """Merge `changes` into `base`. Raises ValueError if malformed or too large."""
 
+    def encode_edits(self, update: Any) -> bytes | None:
+        """Encode an update as an edit program, or return None if it is not covered."""
+
+    def edit(self, base: bytes, edits: bytes) -> bytes | None:
+        """Return the edited body, or None if declined. Raises ValueError for an invalid program."""
+
     def path_values(self, body: bytes, path: str) -> list[tuple[Any, ...]]:
         """Return the values at a dotted path, in order: (value,) for each, or () where it is
         missing. Raises ValueError for an invalid path.

@@ -62,6 +62,15 @@ cdef extern from "value/value.h":
     vel_status body_merge(const uint8_t *base, size_t base_size, const uint8_t *changes,
                           size_t changes_size, vel_buffer *out) noexcept
 
+cdef extern from "value/edit.h":
+    bint edits_covered(const uint8_t *edits, size_t size) noexcept
+    vel_status body_edit(const uint8_t *base, size_t base_size, const uint8_t *edits,
+                         size_t edits_size, vel_names *names, long long now,
+                         vel_buffer *out) noexcept
+
+cdef extern from "python/pyedit.h":
+    int edits_encode(object update, vel_names *names, vel_buffer *out) except -1
+
 cdef extern from "value/schema.h":
     ctypedef int schema_type
     ctypedef struct vel_schema:
@@ -224,6 +233,34 @@ cdef class Codec:
                 raise MemoryError
             if status != VEL_OK:
                 raise ValueError("too large" if status == VEL_E_TOO_LARGE else "malformed")
+            return PyBytes_FromStringAndSize(<const char *>out.data, <Py_ssize_t>out.size)
+        finally:
+            buffer_free(&out)
+
+    def encode_edits(self, update):
+        """Encode an update as an edit program, or return None if it is not covered."""
+        cdef vel_buffer out = vel_buffer(NULL, 0, 0)
+        try:
+            if not edits_encode(update, self._names, &out):
+                return None
+            return PyBytes_FromStringAndSize(<const char *>out.data, <Py_ssize_t>out.size)
+        finally:
+            buffer_free(&out)
+
+    def edit(self, bytes base not None, bytes edits not None):
+        """Return the edited body, or None if declined. Raises ValueError for an invalid program."""
+        cdef vel_buffer out = vel_buffer(NULL, 0, 0)
+        self.validate(edits)
+        if not edits_covered(<const uint8_t *>edits, <size_t>len(edits)):
+            raise ValueError("not covered")
+        cdef vel_status status = body_edit(
+            <const uint8_t *>base, <size_t>len(base),
+            <const uint8_t *>edits, <size_t>len(edits), self._names, 0, &out)
+        try:
+            if status == VEL_E_NOMEM:
+                raise MemoryError
+            if status != VEL_OK:
+                return None
             return PyBytes_FromStringAndSize(<const char *>out.data, <Py_ssize_t>out.size)
         finally:
             buffer_free(&out)

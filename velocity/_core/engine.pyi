@@ -112,6 +112,7 @@ class Engine:
 
         - "put", "insert" (must be absent) and "replace" (must be present).
         - "update": merge into an existing document, keeping its expiry unless a TTL is given.
+        - "edit": like "update", with an EditProgram. May raise EditDeclinedError.
         - "rewrite": like "replace", but keeps the expiry.
         - "restore": like "put", but the TTL is the expiry time in ns since the Unix epoch, or 0.
         - "merge": store another database's document, bypassing the schema. The TTL is its (version,
@@ -120,8 +121,8 @@ class Engine:
         - "check": writes nothing and returns 0.
         - "unchanged": the id is None, and the expected timestamp is the change_count. Returns 0.
         - "unwritten": like "unchanged", but ignores expiry and eviction.
-        - "update_if_present", and likewise for rewrite, replace and delete: skipped, returning 0,
-          if the document no longer exists.
+        - "update_if_present", and likewise for edit, rewrite, replace and delete: skipped,
+          returning 0, if the document no longer exists.
 
         The expected timestamp is the document's `_stamp`, or 0 if it must be absent, and is
         compared with the state before the batch. Operations see the effects of earlier ones.
@@ -204,6 +205,8 @@ class CollectionBase:
         ttl: TimeToLive | None = None,
         consistency: Any = None,
     ) -> int: ...
+    def _edit_program(self, update: Any) -> EditProgram | None:
+        """Encode an update with operators, or return None if the core does not cover it."""
     def delete(self, id: str, *, consistency: Any = None) -> bool: ...
     def insert_many(
         self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Any = None
@@ -455,6 +458,15 @@ class QueryBase(QueryExecutor):
 
 def as_pair(pair: Any) -> tuple[str, Fields]:
     """Convert an item of put_many to (id, fields). Raises SchemaError."""
+
+class EditDeclinedError(Exception):
+    """The core does not apply an update with operators. Nothing was changed, and the caller must
+    use the general path, which also reports errors.
+    """
+
+@final
+class EditProgram:
+    """An update that is encoded for one collection: the fields of an "edit" operation."""
 
 def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
     """Return the fields that $set and $inc assign in a document, or None if the update is invalid
@@ -823,13 +835,16 @@ class RemoteNames:
     name: str
     number: int
     default: Default | None
-    def __init__(self, name: str, number: int, default: Default | None = None) -> None: ...
+    def __init__(
+        self, name: str, number: int, default: Default | None = None, edits: bool = False
+    ) -> None: ...
     get: Callable[..., FastPathCall]
     get_many: Callable[..., FastPathCall]
     insert: Callable[..., FastPathCall]
     put: Callable[..., FastPathCall]
     replace: Callable[..., FastPathCall]
     update: Callable[..., FastPathCall]
+    edit: Callable[..., FastPathCall]
     delete: Callable[..., FastPathCall]
     insert_many: Callable[..., FastPathCall]
     put_many: Callable[..., FastPathCall]

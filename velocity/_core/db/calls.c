@@ -25,7 +25,7 @@ vel_call calls_kind(const vel_write *w, bool with_current) {
     if (w->kind == WRITE_DELETE) return CALL_DELETE;
     if (w->flags & WRITE_IF_STAMP) return CALL_UPDATE;  /* an update with operators */
     if (with_current) return CALL_SWAP;
-    return w->kind == WRITE_MERGE ? CALL_UPDATE : CALL_PUT;
+    return w->kind == WRITE_MERGE || w->kind == WRITE_EDIT ? CALL_UPDATE : CALL_PUT;
 }
 
 void calls_add_write(vel_calls *c, vel_call kind, int64_t now, bool waited) {

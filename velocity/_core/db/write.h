@@ -10,7 +10,8 @@
 typedef enum {
     WRITE_PUT = 1, WRITE_MERGE, WRITE_DELETE, WRITE_CHECK, WRITE_UNCHANGED,
     WRITE_FILL,  /* make a document conform to its schema; no-op if it does or is absent */
-    WRITE_RECORD  /* store `body`, a complete record, unchanged, including version and times */
+    WRITE_RECORD,  /* store `body`, a complete record, unchanged, including version and times */
+    WRITE_EDIT   /* apply `body`, an edit program that edits_covered accepts (value/edit.h) */
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,

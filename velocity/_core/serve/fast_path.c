@@ -1,6 +1,7 @@
 /* fast_path.c: see fast_path.h. */
 #include "serve/fast_path.h"
 
+#include "value/edit.h"
 #include "value/record.h"
 
 #define REQUEST_HEAD 20u
@@ -123,7 +124,7 @@ vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_
     w->body = w->id + id_size;
     w->expected = w->body + w->body_size;
     *at = w->expected + w->expected_size;
-    bool has_body = w->kind == WRITE_PUT || w->kind == WRITE_MERGE;
+    bool has_body = w->kind == WRITE_PUT || w->kind == WRITE_MERGE || w->kind == WRITE_EDIT;
     if ((!has_body && w->kind != WRITE_DELETE) || w->require > REQUIRE_PRESENT ||
         w->flags & ~FLAGS || p[3] || load_u16(p + 6) || (w->body_size != 0) != has_body ||
         (w->expected_size != 0) != !!(w->flags & WRITE_IF_MATCHES))
@@ -176,6 +177,21 @@ vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_name
     vel_status status = body_validate(body, size, names_count(names), &where, why);
     if (status || !where || names_valid(body, body + size, names, true)) return status;
     return refuse(why, "an inline field name is already in the name dictionary");
+}
+
+vel_status fast_path_check_edits(const uint8_t *edits, size_t size, const vel_names *names,
+                                 const char **why) {
+    size_t where;
+    vel_fields it;
+    vel_field edit;
+    vel_status status = body_validate(edits, size, names_count(names), &where, why);
+    if (status) return status;
+    if (!edits_covered(edits, size) || fields_begin(&it, edits, size))
+        return refuse(why, "invalid edit program");
+    while (!fields_next(&it, &edit))
+        if (!names_valid_in(edit.value, edit.next, names))
+            return refuse(why, "an inline field name is already in the name dictionary");
+    return VEL_OK;
 }
 
 /* --- replies ---------------------------------------------------------------------------------- */

@@ -41,7 +41,8 @@ vel_status fast_path_write_operation(vel_buffer *out, const vel_write *w);
 vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_request *out,
                                const char **why);
 /* Read the id or operation at *at, and advance *at past it. An operation is validated except for
- * its bodies: fast_path_check_body does that. The caller sets `collection` and `hash`. */
+ * its bodies: fast_path_check_body does that, or fast_path_check_edits for that of a WRITE_EDIT.
+ * The caller sets `collection` and `hash`. */
 vel_status fast_path_read_id(const uint8_t **at, const uint8_t *end, const uint8_t **id,
                              uint32_t *id_size, const char **why);
 vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_write *w,
@@ -50,6 +51,9 @@ vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_
  * encode it: by number, if it can have one. */
 vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_names *names,
                                 const char **why);
+/* Validate an edit program (value/edit.h) in the same way, and check that it is covered. */
+vel_status fast_path_check_edits(const uint8_t *edits, size_t size, const vel_names *names,
+                                 const char **why);
 
 typedef enum { FAST_PATH_DONE, FAST_PATH_UNMET, FAST_PATH_RETRY } fast_path_result;
 

@@ -186,8 +186,8 @@ static vel_status read_operations(request_state *q, vel_write *writes, int64_t n
     for (uint32_t i = 0; i < r->count; i++) {
         vel_write *w = &writes[i];
         if (fast_path_read_operation(&at, r->end, w, &result->why) ||
-            (w->body_size && fast_path_check_body(w->body, w->body_size, q->collection->names,
-                                                  &result->why)) ||
+            (w->body_size && (w->kind == WRITE_EDIT ? fast_path_check_edits : fast_path_check_body)(
+                                 w->body, w->body_size, q->collection->names, &result->why)) ||
             (w->expected_size && fast_path_check_body(w->expected, w->expected_size,
                                                       q->collection->names, &result->why)))
             return VEL_E_INVALID;

@@ -19,7 +19,8 @@ typedef enum {
     UNMET_ABSENT = 2,     /* no document with this id exists */
     UNMET_SAME = 3,       /* the document differs from the expected one */
     UNMET_DROPPED = 4,    /* the collection was dropped */
-    UNMET_UNCHANGED = 5   /* the collection was changed */
+    UNMET_UNCHANGED = 5,  /* the collection was changed */
+    UNMET_EDIT = 6        /* WRITE_EDIT is declined for this document: use the general path */
 } vel_unmet;
 
 /* The result of a batch. */

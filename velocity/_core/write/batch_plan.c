@@ -8,6 +8,7 @@
 #include "keydir/partition.h"
 #include "keydir/read.h"
 #include "value/checksum.h"
+#include "value/edit.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
@@ -231,15 +232,15 @@ static vel_status validate_fields(planner *b, const vel_write *w, int mode, give
     return VEL_OK;
 }
 
-/* Convert the existing document's fields to their stored form. fields->at 0: no change needed. */
-static vel_status validate_existing(planner *b, const vel_write *w, const write_plan *p,
+/* Convert the planned document's fields to their stored form. fields->at 0: no change needed. */
+static vel_status validate_existing(planner *b, const vel_write *w, const write_plan *p, int mode,
                                     given_fields *fields) {
     const vel_schema *schema = w->collection->rules ? w->collection->rules->schema : NULL;
     vel_buffer filled = {0};
     *fields = (given_fields){0};
     if (!schema) return VEL_OK;
-    vel_status status = schema_fit(schema, plan_body(b->e, p), p->record.body_size, SCHEMA_FILL,
-                                   &filled, b->error);
+    vel_status status =
+        schema_fit(schema, plan_body(b->e, p), p->record.body_size, mode, &filled, b->error);
     if (status == VEL_MISMATCH && !(status = buffer_reserve(&b->e->scratch, filled.size))) {
         fields->at = b->e->scratch.size + 1;
         fields->size = (uint32_t)filled.size;
@@ -250,28 +251,11 @@ static vel_status validate_existing(planner *b, const vel_write *w, const write_
     return status;
 }
 
-VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
+/* Turn p, which has its new body, into the next version of the document. */
+VEL_INLINE vel_status plan_version(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
     vel_rules *rules = w->collection->rules;
-    given_fields fields = {0, w->body, w->body_size};
-    bool merges = w->kind == WRITE_MERGE && p->present;
-    vel_status status = VEL_OK;
-    if (w->kind == WRITE_FILL) {
-        if (!p->present || (status = validate_existing(b, w, p, &fields)) || !fields.at)
-            return status;
-    } else if (vel_unlikely(rules != NULL)) {
-        int mode = merges ? SCHEMA_PARTIAL
-                   : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
-        if ((status = validate_fields(b, w, mode, &fields))) return status;
-    }
-    if (merges) {
-        if ((status = plan_merge(b, &fields, p))) return status;
-        b->merged = fields;
-    } else {
-        p->body_at = fields.at;
-        r->body = fields.body;
-        r->body_size = fields.size;
-    }
+    vel_status status;
     if (vel_unlikely(rules != NULL && rules->next) &&
         (status = rules_check_next(rules, w->id, w->id_size, plan_body(b->e, p), r->body_size,
                                    b->error)))
@@ -288,6 +272,62 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
     p->writes = p->present = true;
     w->version = r->version;
     return VEL_OK;
+}
+
+VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
+    vel_record *r = &p->record;
+    vel_rules *rules = w->collection->rules;
+    given_fields fields = {0, w->body, w->body_size};
+    bool merges = w->kind == WRITE_MERGE && p->present;
+    vel_status status = VEL_OK;
+    if (w->kind == WRITE_FILL) {
+        if (!p->present) return VEL_OK;
+        if ((status = validate_existing(b, w, p, SCHEMA_FILL, &fields)) || !fields.at)
+            return status;
+    } else if (vel_unlikely(rules != NULL)) {
+        int mode = merges ? SCHEMA_PARTIAL
+                   : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
+        if ((status = validate_fields(b, w, mode, &fields))) return status;
+    }
+    if (merges) {
+        if ((status = plan_merge(b, &fields, p))) return status;
+        b->merged = fields;
+    } else {
+        p->body_at = fields.at;
+        r->body = fields.body;
+        r->body_size = fields.size;
+    }
+    return plan_version(b, w, p);
+}
+
+/* Apply an edit program to p's body, in scratch. A result that violates the schema is declined too,
+ * because the general path validates only the assigned fields of some updates. */
+static VEL_ONE_COPY vel_status plan_edit(planner *b, vel_write *w, write_plan *p) {
+    vel_buffer *scratch = &b->e->scratch;
+    vel_record *r = &p->record;
+    given_fields converted = {0};
+    size_t at = scratch->size;
+    /* Reserve first: the old body may itself be in scratch. */
+    vel_status status = p->present ? buffer_reserve(scratch, r->body_size) : VEL_MISMATCH;
+    if (!status)
+        status = body_edit(plan_body(b->e, p), r->body_size, w->body, w->body_size,
+                           w->collection->names, b->now, scratch);
+    if (!status) {
+        p->body_at = at + 1;
+        r->body_size = (uint32_t)(scratch->size - at);
+        if (w->collection->rules) status = validate_existing(b, w, p, SCHEMA_FULL, &converted);
+    }
+    if (status == VEL_E_NOMEM) return status;
+    if (status) {
+        b->outcome->unmet = UNMET_EDIT;
+        b->outcome->current.size = 0;
+        return VEL_MISMATCH;
+    }
+    if (converted.at) {
+        p->body_at = converted.at;
+        r->body_size = converted.size;
+    }
+    return plan_version(b, w, p);
 }
 
 /* Skips schema validation: this database or another one has accepted the record before. */
@@ -357,6 +397,7 @@ static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
 VEL_INLINE vel_status plan_change(planner *b, vel_write *w, write_plan *p) {
     if (w->kind == WRITE_PUT || w->kind == WRITE_MERGE || w->kind == WRITE_FILL)
         return plan_put(b, w, p);
+    if (w->kind == WRITE_EDIT) return plan_edit(b, w, p);
     if (w->kind == WRITE_DELETE) plan_delete(b, w, p);
     else if (w->kind == WRITE_RECORD) plan_record(b, w, p);
     else if (w->kind == WRITE_CHECK && p->present) w->version = p->record.version;

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
+from velocity._core.engine import EditDeclinedError
 from velocity._core.errors import (
     ConflictError,
     DuplicateKeyError,
@@ -20,6 +22,7 @@ from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
 from velocity.py.api.batch_transaction import BatchTransaction
+from velocity.py.api.filtered_writes import EDIT_FAILURES
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
@@ -96,9 +99,22 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
     existed, else 0; an operation with a filter yields the number of documents.
     """
     batch = checked(operations, WRITES)
-    if any(op.reads for op in batch):
-        return _apply_reading(db, batch)
-    return apply_plain(db, batch, [])
+    if not any(op.reads for op in batch):
+        return apply_plain(db, batch, [])
+    with suppress(*EDIT_FAILURES, NotFoundError, DuplicateKeyError):
+        return db._backend.apply([_without_reading(db, op) for op in batch])
+    return _apply_reading(db, batch)
+
+
+def _without_reading(db: VelocityDB, op: BatchOperation) -> Op:
+    """Convert an operation to one that the core applies. Raises EditDeclinedError."""
+    collection = db._handle(op.collection)
+    if not op.reads:
+        return op.kind, collection, op.id, op.fields, op.ttl, None
+    is_by_id = op.filter is None and op.array_filters is None
+    if not is_by_id or (program := collection._edit_program(op.fields)) is None:
+        raise EditDeclinedError
+    return "edit", collection, op.id, program, op.ttl, None
 
 
 def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -> list[int]:

@@ -1244,6 +1244,10 @@ class Collection(MutableMapping[str, Any]):
             fields = {**document.to_dict(), **fields}
         return self._write_if(("rewrite", self, document.id, fields, ttl, document._stamp))
 
+    def _edit_program(self, update: Any) -> Any:
+        """Return the fields of an "edit" operation, or None if the backend cannot apply one."""
+        return None
+
     def _claim_nowait(self, *args: Any, **kwargs: Any) -> Document | None:
         """Run find_one_and_update if it will not block an event loop. Return None if nothing was
         done."""

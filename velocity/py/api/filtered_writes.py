@@ -1,18 +1,19 @@
 """Writes that depend on what they read: update operators, claims and writes by filter.
 
 Each reads documents, computes the change, and writes it on the condition that their commit
-timestamps are unchanged. After a conflict it retries.
+timestamps are unchanged. After a conflict it retries. This is the general path for the updates that
+the core declines (value/edit.h), and for other backends.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import simple_update_fields
-from velocity._core.errors import ConflictError, DuplicateKeyError, UniqueError
+from velocity._core.engine import EditDeclinedError, simple_update_fields
+from velocity._core.errors import ConflictError, DuplicateKeyError, SchemaError, UniqueError
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.backend import Op
 from velocity.py.api.outcomes import finishing
@@ -26,9 +27,11 @@ if TYPE_CHECKING:
 ROUNDS_MAX = 100  # attempts to write all matches before raising ConflictError
 EXACT_MAX = 3  # attempts that search again if a match was removed, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that allows no other write between search and insert
+# After these, edits are repeated on the general path, which determines the error to report.
+EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
 
 Filter = Mapping[str, Any]
-Write = tuple[str, Mapping[str, Any] | None]  # the kind of an operation, and its fields
+Write = tuple[str, Any]  # the kind of an operation, and its fields
 
 
 class CompiledUpdate:
@@ -170,7 +173,14 @@ def take(collection: Collection, filter: Filter, sort: Any) -> Document | None:
 def update_where(
     collection: Collection, filter: Filter, update: CompiledUpdate, limit: int | None, upsert: bool
 ) -> int:
+    changes, _, array_filters = update.given
+    program = collection._edit_program(changes) if array_filters is None else None
+
     def write(filter: Filter) -> int:
+        if program is not None:
+            edit = FilteredWrite(collection, filter, lambda _: ("edit", program), limit)
+            with suppress(*EDIT_FAILURES):
+                return collection._write_matches(edit)
         return collection._write_matches(FilteredWrite(collection, filter, update.write_of, limit))
 
     while not (count := collection._timed("update", write, filter)) and upsert and limit != 0:

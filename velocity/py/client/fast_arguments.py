@@ -45,6 +45,13 @@ def update(
     return id, fields, ttl
 
 
+def edit_arguments(
+    id: Any, fields: Any, *, ttl: Any = None, array_filters: Any = None, consistency: Any = None
+) -> tuple[Any, ...] | None:
+    """Convert the arguments of an update with operators for the verb "edit", or return None."""
+    return (id, fields, ttl) if array_filters is None and consistency is None else None
+
+
 def compare_and_swap(
     id: Any,
     expected: Any = None,

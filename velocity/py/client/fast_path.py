@@ -14,6 +14,7 @@ from velocity._core.engine import (
     ENDED,
     MAILBOX_PAYLOAD_MAX,
     WAITING,
+    EditDeclinedError,
     FastPathCall,
     FastPathClient,
     RemoteNames,
@@ -26,6 +27,7 @@ from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, Connection
 from velocity.py.client.fast_arguments import WRITES, method_arguments
 from velocity.py.wire.errors import error_of
+from velocity.py.wire.features import EDITS
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message
 from velocity.py.wire.values import decoded, encoded
 
@@ -49,10 +51,11 @@ class Documents(FastPathClient):
         self.backend, self._collection = backend, collection
         self._calls_only = False  # the server is a node, whose core lacks these documents
         self._multiplexed: Set[str] = frozenset()  # the calls that it batches
+        self.edits = True
 
     def call(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Like `ask`, but works with any connection."""
-        pool, reads = self.backend.pool, verb not in WRITES
+        pool, reads = self.backend.pool, verb not in WRITES and verb != "edit"
         if not reads:
             self.backend.writes.count += 1
         if verb.endswith("_many"):
@@ -65,6 +68,8 @@ class Documents(FastPathClient):
                 if connection is not None:
                     pool.keep(connection)
                     self._use_named_calls(connection)
+                if verb == "edit":
+                    raise EditDeclinedError
                 return self._call_by_name(verb, args, kwargs)
             try:
                 result = self._ask(connection, verb, args, kwargs)
@@ -96,7 +101,7 @@ class Documents(FastPathClient):
             self._multiplexed = WRITES | (
                 {"get"} if connection.about.get("gathers_reads") else set()
             )
-        self._calls_only = True
+        self._calls_only, self.edits = True, False
 
     def _call_by_name(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         payload, default = self._message(verb, args, kwargs)
@@ -164,7 +169,7 @@ class Documents(FastPathClient):
             return None
         if result_of(reply) != number:
             raise NotFoundError(f"collection {name!r} was dropped")
-        names = RemoteNames(name, number, self.backend.default)
+        names = RemoteNames(name, number, self.backend.default, EDITS in connection.features)
         self.server_names = cached = connection.instance, names
         return cached
 

@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.document import Document
-from velocity._core.engine import QueryResult, make_documents, records_of
+from velocity._core.engine import EditDeclinedError, QueryResult, make_documents, records_of
 from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
 from velocity.py.api.backend import Backend, DocumentScan, Op
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target
-from velocity.py.client.fast_arguments import UNCHANGED, fast_arguments
+from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
@@ -141,6 +141,7 @@ class DocumentCalls(Protocol):
     """The fast path of a collection's reads and writes by id (fast_arguments.py)."""
 
     IN_TASKS: frozenset[str]  # the methods that `ask_in_task` takes
+    edits: bool  # whether `ask` may take the verb "edit", which can raise EditDeclinedError
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Return the result of the collection's method of this name."""
@@ -175,6 +176,12 @@ class RpcCollection(CollectionHandle):
             return self._documents.ask(method.name, args, kwargs)
         if (fast := fast_arguments(method.name, args, kwargs)) is not None:
             return self._documents.ask(method.name, *fast)
+        if method.name == "update" and self._documents.edits:
+            try:
+                if (edit := edit_arguments(*args, **kwargs)) is not None:
+                    return self._documents.ask("edit", edit, {})
+            except EditDeclinedError:
+                pass
         return super()._intercept(method, function, args, kwargs)
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:

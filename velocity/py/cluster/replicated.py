@@ -45,6 +45,7 @@ class LogWrites:
     their encoders are prepared."""
 
     IN_TASKS = Documents.IN_TASKS - {"get"}
+    edits = False
 
     def __init__(self, backend: ReplicatedBackend, collection: Collection) -> None:
         self._backend, self._collection = backend, collection

@@ -12,8 +12,10 @@ from typing import Any
 
 Features = frozenset[str]
 
+EDITS = "edits"  # an APPLY may contain edit programs
+
 # The features that every server of this release offers.
-OFFERED: tuple[str, ...] = ()
+OFFERED: tuple[str, ...] = (EDITS,)
 
 
 def features_of(about: Mapping[str, Any]) -> Features:

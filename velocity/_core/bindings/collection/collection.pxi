@@ -507,7 +507,9 @@ cdef class CollectionBase:
     @cython.final
     cdef object _write(self, object id, int kind, int require, int flags, object fields, object ttl,
                        object consistency):
-        """Apply one operation. Return the new version or, for a delete, whether it existed."""
+        """Apply one operation. Return the new version or, for a delete, whether it existed. A
+        WRITE_EDIT returns None if it has changed nothing and needs the general path.
+        """
         cdef vel_write w
         cdef vel_outcome outcome
         cdef vel_error error
@@ -529,7 +531,10 @@ cdef class CollectionBase:
         else:
             buffer_borrow(&body, stack, sizeof(stack))
             try:
-                document_encode(self, id, fields, &body)
+                if kind != WRITE_EDIT:
+                    document_encode(self, id, fields, &body)
+                elif not edits_encode(fields, self.c.names, &body):
+                    return None
                 w.body = body.data
                 w.body_size = <uint32_t>body.size
                 status = self._apply_one(&w, now, 0, &outcome, &error)
@@ -538,6 +543,8 @@ cdef class CollectionBase:
         if status == VEL_OK:
             return w.version if kind != WRITE_DELETE else w.existed != 0
         if status == VEL_MISMATCH:
+            if outcome.unmet == UNMET_EDIT:
+                return None
             raise_mismatch(&w, outcome.unmet)
         if status == VEL_E_SCHEMA:
             raise_invalid_document(&w, &error)
@@ -575,10 +582,19 @@ cdef class CollectionBase:
             if changes is None:
                 if consistency is not None:
                     self._check_level(consistency, True)
+                if (array_filters is None and not self._engine._limits
+                        and (ttl is None or is_valid_ttl(ttl))):
+                    version = self._write(id, WRITE_EDIT, REQUIRE_PRESENT, WRITE_KEEP_EXPIRY,
+                                          fields, ttl, None)
+                    if version is not None:
+                        return version
                 return self._apply_operators(id, fields, ttl, array_filters)
             fields = changes
         return self._write(id, WRITE_MERGE, REQUIRE_PRESENT, WRITE_KEEP_EXPIRY, fields, ttl,
                            consistency)
+
+    def _edit_program(self, update):
+        return edit_program(self, update)
 
     def delete(self, id, *, consistency=None):
         if has_moved(self):

@@ -1,4 +1,51 @@
-# Reduces simple updates to the fields that they merge. Included by engine.pyx.
+# Chooses how the core applies an update: as fields to merge, or as an edit program (value/edit.h).
+# Included by engine.pyx.
+
+cdef extern from "write/apply.h" nogil:
+    enum: WRITE_EDIT, UNMET_EDIT
+
+cdef extern from "python/pyedit.h":
+    int edits_encode(object update, vel_names *names, vel_buffer *out) except -1
+
+
+class EditDeclinedError(Exception):
+    """The core does not apply an update with operators. Nothing was changed, and the caller must
+    use the general path, which also reports errors.
+    """
+
+
+cdef bint is_valid_ttl(object ttl) except -1:
+    """The general path reports a missing document before an invalid TTL, so edits check it first.
+    """
+    try:
+        expiry_of(ttl, 0)
+    except SchemaError:
+        return False
+    return True
+
+
+@cython.final
+@cython.auto_pickle(False)
+cdef class EditProgram:
+    """An update that is encoded for one collection. Unlike bytes, no request can contain one."""
+
+    cdef CollectionBase of
+    cdef bytes code
+
+
+cdef EditProgram edit_program(CollectionBase c, object update):
+    """Return the edit program of an update, or None if the core does not cover it."""
+    cdef EditProgram program = EditProgram.__new__(EditProgram)
+    cdef vel_buffer code
+    cdef uint8_t stack[BODY_STACK_BYTES]
+    buffer_borrow(&code, stack, sizeof(stack))
+    try:
+        if not edits_encode(update, c.c.names, &code):
+            return None
+        program.of, program.code = c, code.data[:code.size]
+        return program
+    finally:
+        buffer_free(&code)
 
 
 cdef bint has_operators(object fields):

@@ -16,7 +16,7 @@ cdef extern from "value/value_inline.h" nogil:
 
 # Operations that expect a timestamp, but are skipped if the document no longer exists.
 cdef dict IF_PRESENT = {
-    f"{kind}_if_present": kind for kind in ("update", "rewrite", "replace", "delete")
+    f"{kind}_if_present": kind for kind in ("update", "edit", "rewrite", "replace", "delete")
 }
 
 
@@ -50,9 +50,18 @@ cdef class _Batch:
         cdef vel_write *w = self._begin(c, id, kind, require)
         if kind == WRITE_PUT or kind == WRITE_MERGE:
             document_encode(c, id, fields, &self.bodies)
+        elif kind == WRITE_EDIT:
+            self._add_bytes(fields)
         if ttl is not None:
             w.expiry = expiry_of(ttl, 0)   # relative to the commit time
         return self._end(w)
+
+    cdef int _add_bytes(self, bytes body) except -1:
+        if buffer_reserve(&self.bodies, len(body)):
+            raise MemoryError()
+        memcpy(self.bodies.data + self.bodies.size, <const char *>body, len(body))
+        self.bodies.size += len(body)
+        return 0
 
     cdef vel_write *add_inline(self, CollectionBase c, object id, int kind, int require,
                                const uint8_t *fields, const uint8_t *end) except? NULL:
@@ -143,6 +152,9 @@ cdef class _Batch:
             self.make_record(w, ttl[0], ttl[1], ttl[2])
         elif kind == "update":
             w = self.add(c, id, WRITE_MERGE, REQUIRE_PRESENT, fields, ttl)
+            w.flags = WRITE_KEEP_EXPIRY
+        elif kind == "edit" and type(fields) is EditProgram and (<EditProgram>fields).of.c == c.c:
+            w = self.add(c, id, WRITE_EDIT, REQUIRE_PRESENT, (<EditProgram>fields).code, ttl)
             w.flags = WRITE_KEEP_EXPIRY
         elif kind == "delete":
             w = self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
@@ -255,6 +267,8 @@ cdef int raise_unmet(str name, object id, int unmet) except -1:
         raise NotFoundError(f"collection {name!r} has no document {id!r}")
     if unmet == UNMET_DROPPED:
         raise NotFoundError(f"collection {name!r} was dropped")
+    if unmet == UNMET_EDIT:
+        raise EditDeclinedError
     if unmet == UNMET_UNCHANGED:
         raise ConflictError(f"collection {name!r} was modified concurrently. Retry the transaction")
     raise ConflictError(

@@ -98,10 +98,11 @@ cdef class RemoteNames:
     cdef readonly str name
     cdef readonly uint32_t number
     cdef public object default
+    cdef bint _edits  # the server accepts edit programs
     cdef _SharedNames _names
 
-    def __init__(self, str name not None, uint32_t number, default=None):
-        self.name, self.number, self.default = name, number, default
+    def __init__(self, str name not None, uint32_t number, default=None, bint edits=False):
+        self.name, self.number, self.default, self._edits = name, number, default, edits
         self._names = _SharedNames.__new__(_SharedNames)
 
     def get(self, id, default=None):
@@ -126,8 +127,16 @@ cdef class RemoteNames:
         return fast_path_call(self, VERB_WRITE, WRITE_PUT, require, id, fields, ttl)
 
     def update(self, id, fields, ttl=None):
-        """Merge fields. Update operators are not supported on the fast path."""
+        """Merge fields."""
         return fast_path_call(self, VERB_WRITE, WRITE_MERGE, REQUIRE_PRESENT, id, fields, ttl)
+
+    def edit(self, id, update, ttl=None):
+        """Apply update operators. Building the call and decoding its reply both raise
+        EditDeclinedError if the update must be sent as a CALL instead.
+        """
+        if not self._edits or (ttl is not None and not is_valid_ttl(ttl)):
+            raise EditDeclinedError
+        return fast_path_call(self, VERB_WRITE, WRITE_EDIT, REQUIRE_PRESENT, id, update, ttl)
 
     def delete(self, id):
         return fast_path_call(self, VERB_DELETE, WRITE_DELETE, REQUIRE_NONE, id, None, None)
@@ -295,13 +304,16 @@ cdef class FastPathCall:
         cdef size_t split
         write_begin(&w, NULL, 0, bytes, id_size, self._write_kind, self._require)
         w.expiry = self._ttl
-        if self._write_kind == WRITE_MERGE:
+        if self._write_kind == WRITE_MERGE or self._write_kind == WRITE_EDIT:
             w.flags = WRITE_KEEP_EXPIRY
         if self._verb == VERB_SWAP:
             swap_require(&w, self._expected is not None, self._version, self._replace)
         buffer_borrow(&body, stack, sizeof(stack))
         try:
-            if self._write_kind != WRITE_DELETE:
+            if self._write_kind == WRITE_EDIT:
+                if not edits_encode(fields, self._names.names, &body):
+                    raise EditDeclinedError
+            elif self._write_kind != WRITE_DELETE:
                 self._of._encode(self._names, id, fields, &body)
             split = body.size
             if self._verb == VERB_SWAP and self._expected is not None:

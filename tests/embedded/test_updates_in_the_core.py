@@ -1,0 +1,221 @@
+"""Updates with operators that the core applies, compared with the general path in Python."""
+
+from __future__ import annotations
+
+import errno
+import random
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
+from enum import Enum
+
+import pytest
+
+import velocity
+from support import random_updates
+from support.faults import fault
+from support.same import same
+from support.waiting import DEADLINE
+from velocity import BatchOperation, Schema
+from velocity.py.api import batch, filtered_writes
+from velocity.py.api.collection import Collection
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.backends.embedded import EmbeddedBackend
+
+IDS = ["d", "e", "f"]
+SCHEMA = Schema("s").add_field("i", "int", default=0).add_field("f", "float", required=True)
+OF_SCHEMA = [
+    {"$inc": {"i": 1.0, "f": 1}}, {"$inc": {"i": 0.5}}, {"$unset": {"i": 1}}, {"$unset": {"f": 1}},
+    {"$max": {"f": 7}}, {"$push": {"i": 1}}, {"$min": {"f": None}}, {"$inc": {"u": 1}},
+    {"$inc": {"u": -1}},
+]  # fmt: skip
+
+
+class General(DirectCollection):
+    """Takes the general path for every update with operators."""
+
+    __slots__ = ()
+    find_one_and_update = Collection.find_one_and_update
+    _edit_program = Collection._edit_program
+
+    def update(self, id, fields, *, ttl=None):
+        return self._apply_operators(id, fields, ttl, None)
+
+
+@pytest.fixture
+def general(monkeypatch):
+    """Counts the updates that are computed in Python, under the key "calls"."""
+    counter = Counter()
+
+    def counted(owner, name):
+        original = getattr(owner, name)
+
+        def call(*args):
+            counter["calls"] += 1
+            return original(*args)
+
+        monkeypatch.setattr(owner, name, call)
+
+    counted(filtered_writes.CompiledUpdate, "write_of")
+    counted(batch, "_apply_reading")
+    return counter
+
+
+def oracle():
+    """Return a database whose collections never use edit programs."""
+    return velocity.VelocityDB(backend=EmbeddedBackend(velocity.Config(), General))
+
+
+def prepared(db):
+    c = db.create_collection("c", SCHEMA)
+    c.create_index("u", unique=True)
+    c.create_index("a")
+    c.create_index("b.c", where={"i": {"$gt": 0}})
+    c.create_index("i")
+    return c
+
+
+def outcome(call, *args):
+    try:
+        result = call(*args)
+    except velocity.VelocityError as error:
+        return [False, type(error), str(error)]
+    return [True, described(result) if isinstance(result, velocity.Document) else result]
+
+
+def described(document):
+    return document and [document.to_dict(), document.version, document.expires is None]
+
+
+def random_call(rng, id, update):
+    ttl = rng.choice([None] * 8 + [3600, -1])
+    other = BatchOperation("update", "c", rng.choice(IDS), {"$inc": {"i": 1}})
+    return rng.choice(
+        [lambda db: db["c"].update(id, update, ttl=ttl)] * 4
+        + [
+            lambda db: db["c"].update_where({"_id": id}, update),
+            lambda db: db["c"].find_one_and_update({"u": {"$gte": 0}}, update, sort="u"),
+            lambda db: db.batch([BatchOperation("update", "c", id, update, ttl), other]),
+        ]
+    )
+
+
+def changes(watch):
+    events = iter(lambda: watch.next(0), None)
+    return sorted(
+        ([e.id, e.version, e.kind, described(e.document)] for e in events), key=lambda e: e[:2]
+    )
+
+
+def indexed(c):
+    filters = {"a": 1}, {"a": {"$gte": ""}}, {"i": {"$gt": 0}, "b.c": None}, {"u": {"$gt": 0}}
+    return [sorted(each.id for each in c.find(filter)) for filter in filters]
+
+
+@pytest.mark.parametrize("rounds", [12, pytest.param(150, marks=pytest.mark.slow)])
+def test_results_errors_and_events_are_those_of_the_general_path(rounds, store, general):
+    rng, db, in_core = random.Random(f"{store.mode}{rounds}"), store.open(), 0
+    with oracle() as twin:
+        ours, theirs = prepared(db), prepared(twin)
+        assert type(theirs) is General
+        with ours.watch() as our_events, theirs.watch() as their_events:
+            for _ in range(rounds):
+                ours.delete_many(IDS), theirs.delete_many(IDS)
+                for u, id in enumerate(IDS):
+                    fields = {**random_updates.document(rng), "f": 1.5, "u": u}
+                    ours.put(id, fields), theirs.put(id, fields)
+                changes(our_events), changes(their_events)
+                for _ in range(20):
+                    id = rng.choice([*IDS * 6, "missing"])
+                    update = random_updates.update(rng, theirs[id].to_dict() if id in IDS else {})
+                    if rng.random() < 0.25:
+                        update = rng.choice(rng.choice([OF_SCHEMA, random_updates.UNCOVERED]))
+                    call, before = random_call(rng, id, update), general["calls"]
+                    result = outcome(call, db)
+                    in_core += result[0] and general["calls"] == before
+                    assert same(result, outcome(call, twin)), update
+                    assert same(changes(our_events), changes(their_events)), update
+                assert indexed(ours) == indexed(theirs)
+        assert in_core > 6 * rounds
+        if store.durable:
+            ours = store.reopen(db)["c"]
+        assert same([described(ours[id]) for id in IDS], [described(theirs[id]) for id in IDS])
+
+
+def test_each_kind_of_call_runs_in_the_core(general):
+    with velocity.open() as db:
+        c, update = db.create_collection("c"), {"$inc": {"a.n": 1}, "$push": {"log": 1}}
+        c.put("d", {"u": 1}, ttl=3600)
+        expires = c["d"].expires
+        assert c.update("d", update) == 2
+        assert c.update_where({"u": 1}, update) == 1
+        assert db.batch([BatchOperation("update", "c", "d", update)] * 2) == [4, 5]
+        assert c["d"] == {"u": 1, "a": {"n": 4}, "log": [1] * 4}
+        assert c["d"].expires == expires and not general
+
+
+def test_one_declined_document_leaves_all_unchanged():
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put_many((f"d{n}", {"a": {"n": "x" if n == 7 else n}}) for n in range(20))
+        with pytest.raises(velocity.QueryError, match="must be a number"):
+            c.update_where({}, {"$inc": {"a.n": 1}})
+        with pytest.raises(velocity.QueryError, match=r"operation 7: .* must be a number"):
+            db.batch(BatchOperation("update", "c", f"d{n}", {"$inc": {"a.n": 1}}) for n in range(9))
+        assert {each.version for each in c.find({})} == {1}
+        assert c.update_where({}, {"$set": {"a.list.1": 1}}) == 20
+        assert c["d3"] == {"a": {"n": 3, "list": {"1": 1}}}
+
+
+def test_current_date_is_the_time_of_the_call(general):
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put("d", {})
+        c.update("d", {"$currentDate": {"a.at": True}})
+        at = c["d"]["a"]["at"]
+        assert isinstance(at, datetime) and at.tzinfo == timezone.utc and not general
+        assert abs((c["d"].modified - at).total_seconds()) < 1
+
+
+def test_foreign_values_are_converted_on_the_general_path():
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put("d", {})
+        c.update("d", {"$push": {"a": Enum("Color", {"RED": "red"}).RED}})
+        assert c["d"] == {"a": ["red"]}
+
+
+def test_a_result_above_the_size_limit_is_rejected():
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put("d", {"a": [bytes((16 << 20) - 20)]})
+        assert c.update("d", {"$push": {"a": 1}}) == 2
+        with pytest.raises(velocity.SchemaError, match="too large"):
+            c.update("d", {"$push": {"a": "x" * 20}})
+        assert c["d"].version == 2
+
+
+def test_a_failed_sync_rolls_an_edit_back(durable):
+    db = durable.open(sync_writes=True)
+    c = db.create_collection("c")
+    c.create_index("a.n")
+    c.put("d", {"a": {"n": 1}})
+    with fault("sync", errno.EIO), pytest.raises(velocity.StorageError):
+        c.update("d", {"$inc": {"a.n": 1, "new.name": 1}})
+    assert c.find_one({"a.n": 1}) == {"a": {"n": 1}} and c.find_one({"a.n": 2}) is None
+    with pytest.raises(velocity.StorageError):
+        db.close()
+
+
+def test_concurrent_edits_lose_nothing(store, general):
+    c = store.open().create_collection("c")
+    c.put("d", {})
+
+    def work(worker):
+        for n in range(100):
+            c.update("d", {"$inc": {"a.n": 1}, "$push": {f"by.w{worker}": n}})
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(work, range(4), timeout=DEADLINE))
+    assert c["d"] == {"a": {"n": 400}, "by": {f"w{n}": list(range(100)) for n in range(4)}}
+    assert not general

@@ -1,0 +1,89 @@
+/* pyedit.c: see pyedit.h. */
+#include "python/pyedit.h"
+
+#include "python/pycodec.h"
+#include "python/pydict.h"
+#include "python/pynames.h"
+
+static const char *const operator_names[EDIT_OPERATORS] = {
+    [EDIT_SET] = "$set", [EDIT_UNSET] = "$unset", [EDIT_INC] = "$inc", [EDIT_MUL] = "$mul",
+    [EDIT_MIN] = "$min", [EDIT_MAX] = "$max", [EDIT_CURRENT_DATE] = "$currentDate",
+    [EDIT_SET_ON_INSERT] = "$setOnInsert", [EDIT_PUSH] = "$push", [EDIT_ADD_TO_SET] = "$addToSet",
+    [EDIT_PULL] = "$pull", [EDIT_PULL_ALL] = "$pullAll", [EDIT_POP] = "$pop",
+};
+
+typedef struct {
+    vel_names *names;
+    vel_buffer *out;
+    uint8_t op, count;
+} compiler;
+
+/* The operator with this name, or 0. */
+static uint8_t operator_of(PyObject *name) {
+    if (!PyUnicode_CheckExact(name) || !PyUnicode_IS_ASCII(name)) return 0;
+    const char *text = PyUnicode_DATA(name);
+    size_t size = (size_t)PyUnicode_GET_LENGTH(name);
+    for (uint8_t op = EDIT_SET; op < EDIT_OPERATORS && size > 1; op++)
+        if (text[1] == operator_names[op][1] && size == strlen(operator_names[op]) &&
+            memcmp(text, operator_names[op], size) == 0)
+            return op;
+    return 0;
+}
+
+/* Call `add` for each item of an exact dict. These functions return false to decline, possibly with
+ * an exception set. */
+VEL_INLINE bool add_items(compiler *c, PyObject *dict,
+                          bool (*add)(compiler *c, PyObject *key, PyObject *value)) {
+    PyObject *key, *value;
+    Py_ssize_t position = 0;
+    bool added = true;
+    if (!PyDict_CheckExact(dict)) return false;
+    LOCK_CONTAINER(dict);
+    while (added && PyDict_Next(dict, &position, &key, &value)) {
+        /* Encoding may run code that changes the dict and drops its references. */
+        Py_INCREF(key);
+        Py_INCREF(value);
+        added = add(c, key, value);
+        Py_DECREF(value);
+        Py_DECREF(key);
+    }
+    UNLOCK_CONTAINER();
+    return added;
+}
+
+static bool add_edit(compiler *c, PyObject *path, PyObject *argument) {
+    vel_buffer *out = c->out;
+    size_t size;
+    if (!PyUnicode_CheckExact(path) || c->count++ == EDITS_MAX) return false;
+    const uint8_t *text = pynames_bytes(path, &size);
+    if (!text || size > EDIT_PATH_SIZE_MAX || buffer_reserve(out, size + 8)) return false;
+    uint8_t *p = out->data + out->size;
+    *p++ = 0;
+    p = varint_write(p, (uint32_t)size + 1);
+    *p++ = c->op;
+    bytes_copy(p, text, size);
+    out->size = (size_t)(p + size - out->data);
+    return value_encode(argument, c->names, out) == 0;
+}
+
+static bool add_operator(compiler *c, PyObject *name, PyObject *paths) {
+    return (c->op = operator_of(name)) && add_items(c, paths, add_edit);
+}
+
+int edits_encode(PyObject *update, vel_names *names, vel_buffer *out) {
+    _Static_assert(EDITS_MAX < 0x80, "the count takes one byte");
+    compiler c = {.names = names, .out = out};
+    size_t start = out->size;
+    if (buffer_reserve(out, 1)) return 0;
+    out->size++;
+    if (add_items(&c, update, add_operator) && c.op) {
+        size_t size = out->size - start;
+        out->data[start] = c.count;
+        if (size <= BODY_SIZE_MAX && edits_covered(out->data + start, size)) return 1;
+    }
+    out->size = start;
+    if (!PyErr_Occurred()) return 0;
+    if (!PyErr_ExceptionMatches(PyExc_Exception)) return -1;
+    PyErr_Clear();  /* the general path converts the value, or raises the error again */
+    return 0;
+}

@@ -1,0 +1,131 @@
+/* edit_check.c: decides whether an edit program is covered, without a document. See edit.h. */
+#include "value/edit.h"
+#include "value/value_parts.h"
+
+static bool is_named(const vel_field *f, const char *name) {
+    return f->name_size == strlen(name) && memcmp(f->name, name, f->name_size) == 0;
+}
+
+/* Names that start with $ are always inline. */
+static bool has_modifier(const value_parts *object) {
+    vel_fields it;
+    vel_field f;
+    if (fields_begin(&it, object->data, object->size)) return false;
+    while (!fields_next(&it, &f))
+        if (f.name_size && f.name[0] == '$') return true;
+    return false;
+}
+
+static bool read_list(const value_parts *list, edit_elements *out) {
+    if (list->kind != KIND_LIST) return false;
+    out->end = list->data + list->size;
+    return (out->at = varint_read(list->data, out->end, &out->count)) != NULL;
+}
+
+static bool read_modifiers(edit_operator op, const value_parts *object, edit_elements *out) {
+    vel_fields it;
+    vel_field f;
+    bool has_each = false;
+    if (fields_begin(&it, object->data, object->size)) return false;
+    while (!fields_next(&it, &f)) {
+        value_parts given = parts_read(f.value);
+        if (is_named(&f, "$each")) {
+            if (!(has_each = read_list(&given, out))) return false;
+        } else if (op != EDIT_PUSH || given.kind != KIND_INT) {
+            return false;
+        } else if (is_named(&f, "$slice")) {
+            out->slice = given.number;
+        } else if (is_named(&f, "$position")) {
+            out->position = given.number;
+        } else {
+            return false;
+        }
+    }
+    return has_each;
+}
+
+bool edit_elements_read(edit_operator op, const uint8_t *value, const uint8_t *end,
+                        edit_elements *out) {
+    value_parts given = parts_read(value);
+    *out = (edit_elements){value, end, 1, INT64_MAX, INT64_MAX};
+    if (op == EDIT_PULL_ALL) return read_list(&given, out);
+    if (given.kind != KIND_OBJECT) return true;
+    if (op == EDIT_PULL) return false;  /* an object is a filter */
+    return !has_modifier(&given) || read_modifiers(op, &given, out);
+}
+
+static bool argument_covered(edit_operator op, const vel_field *edit) {
+    value_parts given = parts_read(edit->value);
+    edit_elements elements;
+    switch (op) {
+    case EDIT_SET: case EDIT_UNSET: case EDIT_MIN: case EDIT_MAX: case EDIT_SET_ON_INSERT:
+        return true;
+    case EDIT_INC: case EDIT_MUL:
+        return given.kind == KIND_INT || given.kind == KIND_FLOAT;
+    case EDIT_CURRENT_DATE:
+        return *edit->value == TAG_TRUE;
+    case EDIT_POP:
+        return given.kind == KIND_INT && (given.number == 1 || given.number == -1);
+    case EDIT_PUSH: case EDIT_ADD_TO_SET: case EDIT_PULL: case EDIT_PULL_ALL:
+        return edit_elements_read(op, edit->value, edit->next, &elements);
+    default:
+        return false;
+    }
+}
+
+/* Whether a valid value nests at most `levels` lists and objects. */
+static bool nests_within(const uint8_t *value, size_t levels) {
+    if (*value < TAG_LIST8 || *value > TAG_OBJECT32) return true;
+    value_parts v = parts_read(value);
+    if (v.size / 2 < levels) return true;  /* each further level takes more than two bytes */
+    const uint8_t *end = v.data + v.size;
+    uint32_t count;
+    vel_field f;
+    if (!levels) return false;
+    for (const uint8_t *p = varint_read(v.data, end, &count); p < end; p = f.next) {
+        if (v.kind == KIND_OBJECT) field_read(p, end, &f);
+        else f = (vel_field){.value = p, .next = value_skip(p, end)};
+        if (!nests_within(f.value, levels - 1)) return false;
+    }
+    return true;
+}
+
+typedef struct { const uint8_t *text; size_t size; } edit_path;
+
+/* Whether `inner` is the path `outer`, or a path below it. */
+static bool is_within(edit_path inner, edit_path outer) {
+    return (inner.size == outer.size || (inner.size > outer.size && inner.text[outer.size] == '.'))
+           && memcmp(inner.text, outer.text, outer.size) == 0;
+}
+
+/* The number of components of a path, or 0 if it is not covered. */
+static size_t count_parts(edit_path path) {
+    size_t parts = 0;
+    bool at_start = true;
+    if (path.size > EDIT_PATH_SIZE_MAX || is_within(path, (edit_path){(const uint8_t *)"_id", 3}))
+        return 0;
+    for (size_t i = 0; i < path.size; i++) {
+        if (at_start && (path.text[i] == '.' || path.text[i] == '$')) return 0;
+        parts += at_start;
+        at_start = path.text[i] == '.';
+    }
+    return at_start ? 0 : parts;
+}
+
+bool edits_covered(const uint8_t *edits, size_t size) {
+    edit_path paths[EDITS_MAX];
+    vel_fields it;
+    vel_field edit;
+    if (fields_begin(&it, edits, size) || it.left > EDITS_MAX) return false;
+    for (size_t i = 0; !fields_next(&it, &edit); i++) {
+        if (!edit.name_size || !argument_covered(edit.name[0], &edit)) return false;
+        paths[i] = (edit_path){edit.name + 1, edit.name_size - 1};
+        size_t parts = count_parts(paths[i]);
+        /* The last component counts as a level, because a list operator puts its argument in it. */
+        if (!parts || parts > VALUE_DEPTH_MAX || !nests_within(edit.value, VALUE_DEPTH_MAX - parts))
+            return false;
+        for (size_t j = 0; j < i; j++)
+            if (is_within(paths[i], paths[j]) || is_within(paths[j], paths[i])) return false;
+    }
+    return true;
+}
