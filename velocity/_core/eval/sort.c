@@ -1,6 +1,7 @@
 /* sort.c: see sort.h. */
 #include "eval/sort.h"
 
+#include "value/projection.h"
 #include "value/record.h"
 #include "value/value_key.h"
 #include "value/value_parts.h"
@@ -192,7 +193,9 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
         s->keys.size = key;
         return VEL_OK;
     }
-    if (!status) status = record_append(&s->records, record);
+    if (!status)
+        status = s->headers ? record_append_header(&s->records, record)
+                            : record_append(&s->records, record);
     if (status) {
         s->keys.size = key;
         return status == VEL_E_CORRUPT ? body_unreadable(error) : status;

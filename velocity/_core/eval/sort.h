@@ -26,6 +26,7 @@ typedef struct {
     uint32_t field_count;
     const vel_names *names;    /* the records' name dictionary; borrowed */
     uint64_t wanted;           /* the number of leading records needed */
+    bool headers;              /* keep only the headers of the records */
     vel_buffer records, keys;  /* 8-aligned records; concatenated keys */
     vel_buffer entries;        /* sort_entry */
     vel_buffer cutoff;         /* the key of the last record needed; later keys are dropped at
@@ -39,6 +40,8 @@ typedef struct {
 void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
                uint64_t hash_mask);
 void sort_close(vel_sort *s);
+/* Keep the records without their fields, so that memory does not depend on their size. */
+VEL_INLINE void sort_keep_headers(vel_sort *s) { s->headers = true; }
 /* Discard the records added so far. */
 void sort_clear(vel_sort *s);
 /* Add a field to sort by. Returns VEL_OK, VEL_E_INVALID (no path, or too many), VEL_E_NOMEM. */

@@ -62,7 +62,7 @@ vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_e
                                      : memory_visit_next(e, c, &s->walk, scan_record, s, error);
     for (int i = 0; i < SCAN_CHUNKS && !status && !s->walk.done; i++) {
         status = engine_visit_next(e, c, &s->walk, scan_record, s, error);
-        if (s->unsure.size || s->found.size >= SCAN_BYTES) break;
+        if (s->unsure.size || s->found.size >= (s->headers ? 1 : SCAN_BYTES)) break;
     }
     if (status == VEL_END) {
         s->walk.done = true;

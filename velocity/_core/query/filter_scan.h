@@ -9,11 +9,13 @@
 
 #include "eval/filter.h"
 #include "scan/scan.h"
+#include "value/projection.h"
 
 typedef struct {
     vel_filter *filter;
     uint64_t skip, limit;      /* matches still to skip; maximum number of matches */
     bool collect;              /* copy the matches, not only count them */
+    bool headers;              /* copy them without their fields, a table chunk per call */
     uint64_t count;            /* matches so far, excluding skipped ones */
     uint64_t examined;         /* documents tested; 0 if cached columns were used */
     vel_walk walk;
@@ -21,6 +23,8 @@ typedef struct {
      * empties both between calls, and frees them. */
     vel_buffer found, unsure;
 } vel_scan;
+
+VEL_INLINE void scan_collect_headers(vel_scan *s) { s->headers = true; }
 
 /* Continue a scan until it has found records, reached the limit, tested all documents (then
  * walk.done is set), or tested a few hundred thousand. Each document is tested in place, as it is
@@ -39,7 +43,8 @@ VEL_INLINE vel_status scan_match(vel_scan *s, const uint8_t *record) {
         return VEL_OK;
     }
     s->count++;
-    return s->collect ? record_append(&s->found, record) : VEL_OK;
+    if (!s->collect) return VEL_OK;
+    return s->headers ? record_append_header(&s->found, record) : record_append(&s->found, record);
 }
 
 #endif

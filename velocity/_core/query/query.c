@@ -80,6 +80,10 @@ static vel_status set_ensure(hash_set *s) {
     return s->slots ? set_reserve(s) : set_open(s);
 }
 
+bool query_has_visited(const vel_query *q, uint64_t hash) {
+    return q->seen.slots && *set_slot(&q->seen, hash);
+}
+
 /* --- slices ----------------------------------------------------------------------------------- */
 
 /* The current range, or NULL after the last one. */

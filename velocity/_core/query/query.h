@@ -102,6 +102,9 @@ void query_close(vel_query *q);
  * multikey fields changed; VEL_E_PYTHON with an exception; VEL_E_*. */
 vel_status query_step(vel_query *q, bool attached, vel_error *error);
 
+/* Whether a distinct query has examined the documents with this hash. */
+bool query_has_visited(const vel_query *q, uint64_t hash);
+
 /* Move what was found so far to a sort. VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT. */
 vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error);
 

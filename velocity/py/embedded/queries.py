@@ -6,7 +6,9 @@ core caches their plans by shape.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import sys
+from collections.abc import Generator, Iterator, Mapping, Set
+from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
@@ -16,22 +18,20 @@ from velocity._core.engine import (
     QueryBase,
     walk_budget,
 )
-from velocity._core.errors import (
-    NotFoundError,
-    QueryError,
-)
+from velocity._core.errors import NotFoundError
 from velocity._core.filter import Filter
 from velocity.py.embedded.call_stats import log_slow_query
+from velocity.py.embedded.id_queries import IdQuery
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.embedded.planner.id_lookup import query_by_id
 from velocity.py.embedded.planner.index_use import UsableIndex
-from velocity.py.embedded.planner.plan import Plan, Planner, is_type_alone
+from velocity.py.embedded.planner.plan import Plan, Planner
 from velocity.py.embedded.planner.plan_cache import cached_plan
+from velocity.py.embedded.streams import FEW, Test, planned
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
 from velocity.py.language.conditions import Conditions, conditions_of, has_document_operator
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.language.operators import Update
+from velocity.py.language.projections import projection_of, selection_of
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
 SMALL_COLLECTION = 20_000  # the core scans this many documents faster than a plan is made
@@ -42,12 +42,16 @@ class Queries(QueryBase):
 
     __slots__ = ()
 
+    _selection_of = staticmethod(selection_of)
+
+    def _parts(self, documents: list[Document], fields: Any, filter: Any) -> list[Document]:
+        """Apply a projection that the core cannot."""
+        project = projection_of(fields, checked_filter(filter, self._engine.default))
+        if project is None:
+            return documents
+        return [self._with_fields(each, project(each)) for each in documents]
+
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
-        if sort is None and type(filter) is dict and len(filter) == 1:
-            id = filter.get(ID)
-            if type(id) is str and id.isascii() and 0 < len(id) <= 1024:  # certainly a valid id
-                found: Document | None = self.get(id)
-                return found
         documents = self._query(
             checked_filter(filter, self._engine.default), sort, sort_of(sort), 0, 1
         )[0]
@@ -107,9 +111,35 @@ class Queries(QueryBase):
     def _query_by_id(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
-        documents, examined, lookup, ordered = query_by_id(self, filter, order, skip, limit)
-        plan = Plan("id", ordered=ordered, covered=lookup.exact and not lookup.rest, why=lookup.why)
-        return documents, examined, examined, plan
+        query = IdQuery(self, filter, order)
+        documents = list(_page(query.documents(_wanted(skip, limit)), skip, limit))
+        covered = query.plan.exact and not query.plan.rest
+        plan = Plan("id", ordered=query.ordered, covered=covered, why=query.plan.why)
+        return documents, query.examined, query.examined, plan
+
+    def _stream(
+        self,
+        call: str,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+        names: Set[str] | None = None,
+    ) -> Generator[Document, None, None]:
+        if limit is not None and limit <= FEW:
+            yield from self._query(filter, order or None, order, skip, limit)[0]
+            return
+        self._filter(filter)  # raises QueryError
+        wanted = _wanted(skip, limit)
+        if names_id(filter) or (order and order[0][0] == ID):
+            yield from _page(IdQuery(self, filter, order).documents(wanted), skip, limit)
+        else:
+            yield from _page(self._planned(filter, order, wanted), skip, limit)
+
+    def _planned(
+        self, filter: Mapping[str, Any], order: Sort, wanted: int | None, keeps: Test | None = None
+    ) -> Iterator[Document]:
+        return planned(self, filter, order, wanted, keeps)
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
@@ -142,13 +172,13 @@ class Queries(QueryBase):
             return cached
         compiled = self._filter(filter)
         if names_id(filter):
-            return len(self._query(filter, None, (), 0, None)[0])
+            return IdQuery(self, filter, ()).count()
         conditions = conditions_of(filter)
         while True:
             try:
                 version = self._index_version()
                 planner = self._planner()
-                plan = planner.covering_plan(filter, conditions)
+                plan = planner.covering_plan(conditions)
                 found = None if plan is None else self._count_ranges(plan)
                 if plan is None or found is None:
                     plan = planner.plan(filter, conditions, (), None)
@@ -187,7 +217,7 @@ class Queries(QueryBase):
         cached = self._usable.get(None)
         if cached is None or cached[0] != version:
             cached = self._usable[None] = (version, _usable_indexes(self))
-        return Planner(len(self), cached[1], _implies)
+        return Planner(len(self), cached[1])
 
     def _cache(
         self,
@@ -212,26 +242,15 @@ class Queries(QueryBase):
 
 
 def _usable_indexes(collection: Queries) -> list[UsableIndex]:
-    ready = ready_indexes(collection)
-    return [UsableIndex(index, index.fields, index.unique, where) for index, where in ready]
+    return [
+        UsableIndex(index, index.fields, index.unique, conditions_of(where) if where else None)
+        for index, where in ready_indexes(collection)
+    ]
 
 
-def _implies(where: Mapping[str, Any], constants: Mapping[str, Any]) -> bool:
-    """Return whether documents with these constant fields match a partial index's filter. Every
-    path in that filter must have a constant, since any other value could fail it.
-    """
-    conditions = conditions_of(where)
-    # In a list field, only one element needs to equal the constant. That satisfies equalities,
-    # comparisons and types, but not negated conditions.
-    if conditions.alternatives or not conditions.exact:
-        return False
-    if not set(conditions.paths) <= set(constants):
-        return False
-    for path, limits in conditions.paths.items():
-        if not (limits.exact and limits.usable) and not is_type_alone(where.get(path)):
-            return False
-    flat = {path: value for path, value in constants.items() if path in conditions.paths}
-    try:
-        return bool(Filter(where).matches(Update({"$set": flat}).apply({})))
-    except QueryError:  # a path and one nested in it: only lists have values at both
-        return False
+def _wanted(skip: int, limit: int | None) -> int | None:
+    return None if limit is None else min(skip + limit, sys.maxsize)
+
+
+def _page(documents: Iterator[Document], skip: int, limit: int | None) -> Iterator[Document]:
+    return islice(documents, min(skip, sys.maxsize), _wanted(skip, limit))

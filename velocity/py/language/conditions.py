@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, operand_of
 
@@ -69,15 +69,24 @@ class Limits:
         return self.equal is not None or self.bounded
 
 
+class Term(NamedTuple):
+    """One key of a filter with its condition. `nested` is true inside $and."""
+
+    name: str
+    condition: Any
+    nested: bool
+
+
 @dataclass
 class Conditions:
     """The planner's view of a filter: limits per path, which must all hold, and the branches of
-    each $or. `exact` is false if the filter has other conditions too.
+    each $or. `exact` is false if the filter has other conditions too. `terms` is the entire filter.
     """
 
     paths: dict[str, Limits] = field(default_factory=dict)
     alternatives: list[list[Conditions]] = field(default_factory=list)
     exact: bool = True
+    terms: list[Term] = field(default_factory=list)
 
     def all_exact(self) -> bool:
         return (
@@ -121,12 +130,14 @@ def has_position(path: str) -> bool:
     return _POSITION.search(path) is not None
 
 
-def _collect(filter: Mapping[str, Any], found: Conditions) -> None:
+def _collect(filter: Mapping[str, Any], found: Conditions, nested: bool = False) -> None:
     for name, condition in filter.items():
         if name == "$and":
             for each in condition:
-                _collect(each, found)
-        elif name == "$or":
+                _collect(each, found, True)
+            continue
+        found.terms.append(Term(name, condition, nested))
+        if name == "$or":
             found.alternatives.append([conditions_of(each) for each in condition])
         elif name == "$expr":
             found.exact = False

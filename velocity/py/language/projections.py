@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from velocity._core.document import Document, _copied
 from velocity._core.errors import QueryError
@@ -12,6 +12,15 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.id_field import ID
 
 Project = Callable[[Document], dict[str, Any]]
+
+SELECTED_MAX = 256  # paths; the core compares each with each field
+
+
+class Selection(NamedTuple):
+    """A projection that only includes or excludes paths (value/projection.h)."""
+
+    kind: str  # "listed", "include" or "exclude"
+    tree: dict[str, Any]  # for each field name, the tree below it, which is empty for a whole value
 
 
 def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
@@ -45,6 +54,31 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
             raise QueryError("fields cannot mix included paths and excluded ('-') paths")
         return _projected(dict.fromkeys(excluded, 0), filter)
     return _kept([path.split(".") for path in paths])
+
+
+def selection_of(fields: Any) -> Selection | None:
+    """Return the core's form of a collection of paths, or of a non-empty dict of paths and flags.
+
+    Return None if only `projection_of` can compile it, or report that it is invalid.
+    """
+    if len(fields) > SELECTED_MAX or any("$" in path for path in fields):
+        return None
+    try:
+        projection_of(fields, {})
+        for path in fields:
+            check_path("fields", path)
+    except QueryError:
+        return None
+    if isinstance(fields, Mapping):
+        flags = fields
+    elif any(path.startswith("-") for path in fields):
+        flags = {path[1:]: False for path in fields}
+    else:
+        return Selection("listed", _tree_of([path.split(".") for path in fields]))
+    # The id is not among the fields, and hides a stored field of its name.
+    includes = any([flag for path, flag in flags.items() if path != ID] or flags.values())
+    tree = _tree_of([path.split(".") for path in flags if path.partition(".")[0] != ID])
+    return Selection("include", tree) if includes else Selection("exclude", {**tree, ID: {}})
 
 
 def part_of(document: Document, project: Project | None) -> Document:
@@ -98,13 +132,18 @@ def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
 
 
 def _kept(paths: list[list[str]]) -> Project:
-    tree: dict[str, Any] = {}
-    for parts in sorted(paths, key=len):
-        _add_path(tree, parts)
+    tree = _tree_of(paths)
     if all(not inner for inner in tree.values()):
         names = tuple(tree)
         return lambda document: {name: document[name] for name in names if name in document}
     return lambda document: _project(document.fields, tree)
+
+
+def _tree_of(paths: list[list[str]]) -> dict[str, Any]:
+    tree: dict[str, Any] = {}
+    for parts in sorted(paths, key=len):
+        _add_path(tree, parts)
+    return tree
 
 
 def _add_path(tree: dict[str, Any], parts: list[str]) -> None:

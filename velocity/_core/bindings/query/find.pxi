@@ -1,16 +1,19 @@
 # find, find_one, count and find_one_and_update, with fast paths for queries that have a cached
 # plan. Included by engine.pyx.
 
+DEF SELECTIONS_MAX = 64    # compiled projections that a handle caches
+
 
 cdef class QueryBase(QueryExecutor):
     """Adds the query entry points on which py/embedded/queries.py builds."""
     cdef dict _shapes           # shape hash -> tuple of _Shape
+    cdef dict _selections      # selection_key -> _Selection
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
 
     def __cinit__(self, engine, name):
         # Never reassigned: on free-threaded builds, other threads may be reading them.
-        self._shapes, self._usable = {}, {}
+        self._shapes, self._selections, self._usable = {}, {}, {}
 
     def _shape(self, filter, sort, all=False):
         """Return the query's shape for _cache_plan, or None if its plan cannot be cached.
@@ -126,6 +129,22 @@ cdef class QueryBase(QueryExecutor):
         finally:
             bound_query_close(&a)
 
+    @cython.final
+    cdef _Selection _selection(self, object fields):
+        """Return `fields` compiled, or None if the projection must run in Python or is invalid."""
+        cdef _Selection selection
+        cdef tuple key = selection_key(fields)
+        if key is None:
+            return None
+        selection = self._selections.get(key)
+        if selection is None and (made := self._selection_of(fields)) is not None:
+            selection = _Selection.__new__(_Selection)
+            selection.load(made.kind, made.tree, self.c.names)
+            if len(self._selections) >= SELECTIONS_MAX:
+                self._selections.clear()
+            self._selections[key] = selection
+        return selection
+
     def count(self, filter=None, *, consistency=None):
         if has_moved(self):
             return self._moved.count(filter, consistency=consistency)
@@ -173,22 +192,34 @@ cdef class QueryBase(QueryExecutor):
             bound_query_close(&a)
 
     def find_one(self, filter=None, sort=None, *, fields=None, consistency=None):
-        if fields is not None:
-            return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
         if has_moved(self):
-            return self._moved.find_one(filter, sort, consistency=consistency)
+            return self._moved.find_one(filter, sort, fields=fields, consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
-            return monitored_query(self, "find", self._one_monitored, filter, sort)
+            return monitored_query(self, "find", self._one_monitored, filter, sort, fields)
+        if fields is not None:
+            return self._find_one_part(filter, sort, fields)
         return self._find_one(filter, sort)
 
-    def _one_monitored(self, filter, sort):
+    def _one_monitored(self, filter, sort, fields):
+        if fields is not None:
+            return self._find_one_part(filter, sort, fields)
         return self._find_one(filter, sort)
+
+    @cython.final
+    cdef object _find_one_part(self, object filter, object sort, object fields):
+        cdef _Selection selection = self._selection(fields)
+        if selection is None:
+            return next(iter(self._find_all(filter, sort, 1, 0, fields)), None)
+        document = self._find_one(filter, sort)
+        return None if document is None else selection.part(self, (<Document?>document)._record)
 
     @cython.final
     cdef object _find_one(self, object filter, object sort):
         cdef bound_query a
+        if sort is None and (id := only_id(filter)) is not None:
+            return self._read(id, None)
         bound_query_open(&a)
         try:
             if self._find_cached(filter, sort, &a):
@@ -220,16 +251,29 @@ cdef class QueryBase(QueryExecutor):
                           object fields):
         cdef list documents = None
         cdef bint more
+        cdef QueryResult result
+        cdef _Selection selection = None if fields is None else self._selection(fields)
         # Later pages take this path too: they must continue the order of the earlier ones.
-        if (fields is None and type(offset) is int and 0 <= offset < OFFSET_MAX
+        if (type(offset) is int and 0 <= offset < OFFSET_MAX
                 and (limit is None or type(limit) is int and 0 < limit < ATTACHED_MAX)):
-            documents = self._find_cached_list(filter, sort,
-                                               UINT64_MAX if limit is None else limit + 1, offset)
+            if sort is None and not offset and (id := only_id(filter)) is not None:
+                document = self._read(id, None)
+                documents = [] if document is None else [document]
+            else:
+                documents = self._find_cached_list(
+                    filter, sort, UINT64_MAX if limit is None else limit + 1, offset)
         if documents is None:
-            return self._find(filter, sort, limit, offset, fields)
+            result = self._find(filter, sort, limit, offset, fields if selection is None else None)
+            if selection is not None:
+                selection.apply(self, result.documents)
+            return result
         more = limit is not None and len(documents) > limit
         if more:
             documents.pop()
+        if selection is not None:
+            selection.apply(self, documents)
+        elif fields is not None:
+            documents = self._parts(documents, fields, filter)
         total = not more and (not offset or len(documents) > 0)
         return QueryResult(documents, more, offset + len(documents) if total else None, self,
                            filter)
@@ -391,6 +435,16 @@ cdef class QueryBase(QueryExecutor):
         finally:
             buffer_free(&body)
             buffer_free(&outcome.current)
+
+
+cdef inline object only_id(object filter):
+    """Return the id if the filter is only an equality with one that is certainly valid, or None."""
+    if type(filter) is not dict or len(<dict>filter) != 1:
+        return None
+    id = (<dict>filter).get("_id")
+    if type(id) is str and 0 < PyUnicode_GET_LENGTH(id) <= ID_SIZE_MAX and (<str>id).isascii():
+        return id
+    return None
 
 
 cdef vel_status claim_waiting(vel_engine *e, vel_write *w, vel_query *q, int64_t now,

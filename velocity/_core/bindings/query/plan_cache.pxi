@@ -143,7 +143,7 @@ cdef class _Shape:
     cdef object order          # sort to apply afterwards; None: index order
     cdef uint64_t documents    # replan if the collection grows beyond this
     cdef list constants        # (position, value): the values for which the plan is valid
-    cdef list limits           # (position, types, low, high): likewise
+    cdef list limits           # (position, types, low, high, set of values or None): likewise
     cdef tuple rest            # filter fields left to the residual filter
     cdef tuple rest_positions  # positions of their values
     cdef dict filters          # those values and their types -> compiled residual filter
@@ -224,10 +224,12 @@ cdef class _Shape:
         """Return whether the plan is valid for the bound values."""
         if self.limits is None and self.constants is None:
             return True
-        for position, allowed, low, high in self.limits or ():
+        for position, allowed, low, high, among in self.limits or ():
             value = <object>a.shape.values[<uint32_t>position]
-            if type(value) not in allowed:
+            if type(value) not in allowed or (among is not None and value not in among):
                 return False
+            if type(value) is datetime and value.utcoffset() is None:
+                return False  # planning reports it
             if low is not None and not (value >= low[0] if low[1] else value > low[0]):
                 return False
             if high is not None and not (value <= high[0] if high[1] else value < high[0]):

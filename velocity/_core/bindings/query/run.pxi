@@ -229,23 +229,6 @@ cdef class QueryExecutor(ColumnsBase):
         filter_resolve(&filter.f)
         return filter_decide(&filter.f, r.body, r.body_size) == 1
 
-    def _sort_documents(self, list documents, order):
-        """Return the documents sorted by `order`."""
-        cdef vel_sort sorting
-        cdef Document document
-        cdef vel_error error
-        cdef vel_status status
-        self._sort_open(&sorting, UINT64_MAX)
-        try:
-            sort_fields(&sorting, order)
-            for document in documents:
-                status = sort_add(&sorting, document._record, &error)
-                if status:
-                    raise_status(self.e, status, &error)
-            return self._sorted(&sorting, 0, UINT64_MAX)
-        finally:
-            sort_close(&sorting)
-
     def _count_plan(self, plan, Filter filter):
         """Count the documents that a plan finds."""
         cdef vel_query q

@@ -15,6 +15,7 @@ from velocity._core.engine import (
     CollectionBase,
     Engine,
     QueryExecutor,
+    Sorter,
     create_indexes,
     detect_fork,
     set_schema,
@@ -106,7 +107,7 @@ class StagePool:
 def check_sort(order: Sort) -> None:
     """Raise QueryError if the order exceeds the embedded engine's limits."""
     with Stage() as stage:
-        QueryExecutor(stage.engine, stage.collection("sorted").name)._sort_documents([], order)
+        Sorter(QueryExecutor(stage.engine, stage.collection("sorted").name), order, 0, False)
 
 
 @lru_cache(maxsize=64)

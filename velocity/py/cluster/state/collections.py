@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import Sorter
 from velocity._core.errors import ConsistencyError
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.embedded.planner.plan import Plan
+from velocity.py.embedded.streams import Test
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
@@ -39,6 +41,19 @@ class ReplicaCollection(DirectCollection):
     ) -> list[Document]:
         """Run a query in the fastest way. Ties may be in another order on each node."""
         return super()._query(filter, order, order, 0, limit)[0]
+
+    def _planned(
+        self, filter: Mapping[str, Any], order: Sort, wanted: int | None, keeps: Test | None = None
+    ) -> Iterator[Document]:
+        if not is_applying():
+            return super()._planned(filter, order, wanted, keeps)
+        found = self._query(filter, None, (), 0, None)[0]
+        kept = [each for each in found if keeps is None or keeps(each)]
+        if not order:
+            return iter(kept)
+        sorter = Sorter(self, order if ID in dict(order) else (*order, (ID, 1)), wanted, False)
+        sorter.sort(kept)
+        return iter(sorter.take(len(kept)))
 
     def _query(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

@@ -12,11 +12,10 @@ once.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import product
 from math import prod
-from typing import Any
 
 from velocity._core.engine import AFTER, MERGED_MAX, Index
 from velocity.py.embedded.planner.index_bounds import Range, range_of, value_key
@@ -36,7 +35,7 @@ class UsableIndex:
     index: Index
     fields: list[tuple[str, int]]
     unique: bool
-    where: Mapping[str, Any] | None
+    where: Conditions | None
 
 
 @dataclass

@@ -13,17 +13,17 @@ Source: Selinger et al., Access Path Selection in a Relational Database Manageme
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from itertools import combinations
 from math import log2
 from typing import Any
 
 from velocity._core.engine import Index
+from velocity.py.embedded.planner.implication import NOT_NULL, Guard, Proof, proof_of
 from velocity.py.embedded.planner.index_bounds import Range
 from velocity.py.embedded.planner.index_use import IndexUse, Sort, UsableIndex, use_of
-from velocity.py.language.conditions import Conditions, conditions_of, has_position
+from velocity.py.language.conditions import Conditions, has_position
 
 INTERSECTED_MAX = 4  # indexes that are considered for pairwise intersection
 COST_SEEK = 10.0  # finding the first entry of a range
@@ -36,19 +36,6 @@ SLICE = 256  # entries read at a time; each merged range is then sought again
 SMALL_COLLECTION = 2_000  # documents; scanning this many is cheaper than planning
 MATCHES_RESIDUAL = 0.25  # assumed selectivity of conditions that no index covers
 MATCHES_UNKNOWN = 0.1  # assumed selectivity of an entire filter
-
-_NOT_NULL = (str, int, float, bool, bytes, datetime)
-_TYPES: dict[Any, tuple[type, ...]] = {
-    "string": (str,),
-    "number": (int, float),
-    "bool": (bool,),
-    "date": (datetime,),
-    "binData": (bytes,),
-}
-
-# The values that are allowed: their types, and two bounds, each (value, inclusive) or None.
-End = tuple[Any, bool] | None
-Limited = tuple[tuple[type, ...], End, End]
 
 
 @dataclass(frozen=True)
@@ -79,8 +66,8 @@ class Plan:
     unique: bool = False  # at most one document matches
     parts: list[Plan] = field(default_factory=list)  # of a union or intersection: one per source
     max_documents: int = 2**64 - 1  # the plan is valid up to this collection size
-    cacheable: bool = False  # valid for other filter values, within `where` and `constants`
-    where: dict[str, Limited] = field(default_factory=dict)  # the values allowed at these paths
+    cacheable: bool = False  # valid for other filter values, within `guards` and `constants`
+    guards: list[Guard] = field(default_factory=list)  # the values that the filter may have
     # The values that a partial index requires.
     constants: dict[str, Any] = field(default_factory=dict)
     rivals: list[Plan] = field(default_factory=list)  # may be cheaper for other values
@@ -112,21 +99,11 @@ class Plan:
 
 
 class Planner:
-    """Plans queries on one collection with its current indexes.
+    """Plans queries on one collection with its current indexes."""
 
-    `implies(where, constants)` returns whether every document with these constant fields matches
-    the filter of a partial index.
-    """
-
-    def __init__(
-        self,
-        documents: int,
-        indexes: Sequence[UsableIndex],
-        implies: Callable[[Mapping[str, Any], Mapping[str, Any]], bool],
-    ) -> None:
+    def __init__(self, documents: int, indexes: Sequence[UsableIndex]) -> None:
         self.documents = documents
         self.indexes = indexes
-        self.implies = implies
 
     def plan(
         self,
@@ -136,12 +113,8 @@ class Planner:
         wanted: int | None,
     ) -> Plan:
         """Return the cheapest plan. `wanted` is the number of documents that suffices."""
-        usable = [
-            (index, plan)
-            for index in self.indexes
-            if (plan := self._by_index(index, filter, conditions, sort, wanted))
-        ]
-        unions = self._unions(filter, conditions, sort, wanted)
+        usable = self._by_indexes(conditions, sort, wanted)
+        unions = self._unions(conditions, sort, wanted)
         counted = [*(plan for _, plan in usable), *unions]
         narrowest = min(counted, key=lambda plan: plan.estimate, default=None)
         single = []
@@ -149,7 +122,7 @@ class Planner:
             if wanted and narrowest and plan.walks and narrowest.estimate < plan.estimate:
                 share = max(narrowest.estimate, 1) / plan.estimate
                 if share < MATCHES_RESIDUAL:
-                    plan = self._by_index(index, filter, conditions, sort, wanted, share) or plan
+                    plan = self._by_index(index, conditions, sort, wanted, share) or plan
                 plan.fallback = narrowest
             single.append(plan)
         plans = [self._scan(filter, sort, wanted), *single, *unions]
@@ -170,12 +143,12 @@ class Planner:
         best.why = _reason(best, len(plans), sort)
         return best
 
-    def covering_plan(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
+    def covering_plan(self, conditions: Conditions) -> Plan | None:
         """Return a plan whose ranges are equivalent to the filter, if there is one.
 
         Its entries can be counted without reading documents, which is always cheapest.
         """
-        plans = (self._by_index(index, filter, conditions, (), None) for index in self.indexes)
+        plans = (self._by_index(index, conditions, (), None) for index in self.indexes)
         return next((plan for plan in plans if plan and plan.covered and not plan.multikey), None)
 
     def _scan(self, filter: Mapping[str, Any], sort: Sort, wanted: int | None) -> Plan:
@@ -191,10 +164,25 @@ class Planner:
             plan.cacheable, plan.max_documents = True, SMALL_COLLECTION
         return plan
 
+    def _by_indexes(
+        self, conditions: Conditions, sort: Sort, wanted: int | None
+    ) -> list[tuple[UsableIndex, Plan]]:
+        """Return the plan of each usable index.
+
+        Reading all of a partial index is the last resort, since a cached plan outlives its size.
+        """
+        found = [
+            (index, plan)
+            for index in self.indexes
+            if (plan := self._by_index(index, conditions, sort, wanted))
+        ]
+        if any(plan.limits for _, plan in found):
+            return [each for each in found if each[1].limits or (sort and each[1].ordered)]
+        return found
+
     def _by_index(
         self,
         index: UsableIndex,
-        filter: Mapping[str, Any],
         conditions: Conditions,
         sort: Sort,
         wanted: int | None,
@@ -204,16 +192,15 @@ class Planner:
 
         `residual` is the selectivity of the conditions it does not cover.
         """
-        if index.where and not self._implied(index.where, filter, conditions):
+        proof = Proof([], True) if index.where is None else proof_of(index.where, conditions)
+        if proof is None:
             return None
         use = use_of(index, conditions, sort)
-        if not use.used and not (sort and use.ordered):
+        if not use.used and not (sort and use.ordered) and index.where is None:
             return None
         entries = sum(index.index.count_range(*each) for each in use.ranges)
-        partial = conditions_of(index.where or {})
-        where = partial.constants()
+        where = {} if index.where is None else index.where.constants()
         implied = {path for path, value in where.items() if _only(conditions, path, value)}
-        limited = _limited(partial, index.where or {}, conditions)
         covered = (
             use.exact and conditions.all_exact() and use.used | implied >= set(conditions.paths)
         )
@@ -228,13 +215,12 @@ class Planner:
             use.exact
             and all(conditions.paths[path].exact for path in use.used | implied)
             and use.cacheable
-            and implied | set(limited) >= set(partial.paths)
-            and not partial.alternatives
-            and partial.exact
+            and proof.general
         )
-        for path, _ in index.fields[: len(use.values)]:
-            if has_position(path):
-                limited.setdefault(path, (_NOT_NULL, None, None))
+        equal = [path for path, _ in index.fields[: len(use.values)]]
+        guards = proof.guards + [
+            Guard(path, "$eq", NOT_NULL) for path in equal if has_position(path)
+        ]
         return Plan(
             "index",
             [Source(index.index, use.ranges, entries, use.multikey, use.prefixes)],
@@ -247,26 +233,16 @@ class Planner:
             equals=len(use.values),
             merged=use.merged,
             cacheable=cacheable,
-            where=limited,
+            guards=guards,
             constants={path: where[path] for path in implied},
             unique=index.unique and len(use.ranges) == 1 and len(use.values) == len(index.fields),
         )
 
-    def _implied(
-        self, where: Mapping[str, Any], filter: Mapping[str, Any], conditions: Conditions
-    ) -> bool:
-        """Whether every document that can match the filter is in the partial index."""
-        if all(name in filter and _same(filter[name], wanted) for name, wanted in where.items()):
-            return True
-        return self.implies(where, conditions.constants())
-
-    def _unions(
-        self, filter: Mapping[str, Any], conditions: Conditions, sort: Sort, wanted: int | None
-    ) -> list[Plan]:
+    def _unions(self, conditions: Conditions, sort: Sort, wanted: int | None) -> list[Plan]:
         """Return a union plan for each $or in which every branch can use an index."""
         plans = []
         for alternatives in conditions.alternatives:
-            parts = [self._best_index(filter, each) for each in alternatives]
+            parts = [self._best_index(each) for each in alternatives]
             sources = [source for part in parts if part is not None for source in part.sources]
             if not parts or None in parts:
                 continue
@@ -312,9 +288,9 @@ class Planner:
             )
         return found
 
-    def _best_index(self, filter: Mapping[str, Any], conditions: Conditions) -> Plan | None:
-        plans = [self._by_index(index, {}, conditions, (), None) for index in self.indexes]
-        return min((plan for plan in plans if plan), key=lambda plan: plan.cost, default=None)
+    def _best_index(self, conditions: Conditions) -> Plan | None:
+        plans = [plan for _, plan in self._by_indexes(conditions, (), None)]
+        return min(plans, key=lambda plan: plan.cost, default=None)
 
 
 def _rivals(best: Plan, plans: list[Plan]) -> list[Plan]:
@@ -344,49 +320,6 @@ def _cost(use: IndexUse, entries: int, share: float, wanted: int | None) -> floa
     if not use.ordered:
         cost += entries * share * COST_SORT
     return cost
-
-
-def _limited(
-    partial: Conditions, where: Mapping[str, Any], conditions: Conditions
-) -> dict[str, Limited]:
-    """Return the values that a partial index allows at paths where the query has one constant.
-
-    This covers the paths that the index restricts to a type or a range.
-    """
-    constants = conditions.constants()
-    found: dict[str, Limited] = {}
-    for path, limits in partial.paths.items():
-        if path not in constants:
-            continue
-        if is_type_alone(where.get(path)):
-            found[path] = (_TYPES[where[path]["$type"]], None, None)
-        elif limits.exact and limits.bounded:
-            low, high = (
-                (bound.value, bound.included) if bound else None
-                for bound in (limits.low, limits.high)
-            )
-            value = (low or high or (None, False))[0]
-            types = next((types for types in _TYPES.values() if type(value) in types), ())
-            found[path] = (types, low, high)
-    return found
-
-
-def is_type_alone(condition: Any) -> bool:
-    """Whether a condition consists only of a $type with one scalar type."""
-    if not isinstance(condition, Mapping) or list(condition) != ["$type"]:
-        return False
-    return isinstance(condition["$type"], str) and condition["$type"] in _TYPES
-
-
-def _same(a: Any, b: Any) -> bool:
-    """Whether two conditions are equal, including their types (True is not 1)."""
-    if type(a) is not type(b):
-        return False
-    if isinstance(a, dict):
-        return list(a) == list(b) and all(map(_same, a.values(), b.values()))
-    if isinstance(a, (list, tuple)):
-        return len(a) == len(b) and all(map(_same, a, b))
-    return bool(a == b)
 
 
 def _only(conditions: Conditions, path: str, value: Any) -> bool:

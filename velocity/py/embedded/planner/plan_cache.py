@@ -15,7 +15,7 @@ from typing import Any
 from velocity._core.engine import MERGED_MAX, SOURCES_MAX, Index
 from velocity.py.embedded.planner.index_bounds import Range, range_of
 from velocity.py.embedded.planner.index_use import Sort
-from velocity.py.embedded.planner.plan import End, Plan
+from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.conditions import Bound
 
 Positions = dict[tuple[str, str], range]
@@ -51,8 +51,7 @@ class CachedPlan:
     sources: list[CachedSource] = field(default_factory=list)  # empty for a collection scan
     rivals: list[CachedSource] = field(default_factory=list)  # counted to revalidate the plan
     constants: list[tuple[int, Any]] = field(default_factory=list)  # required (position, value)
-    # The allowed types and bounds of the value at a position.
-    limits: list[tuple[int, tuple[type, ...], End, End]] = field(default_factory=list)
+    limits: list[tuple[Any, ...]] = field(default_factory=list)  # a position, then its `Allowed`
 
 
 def cached_plan(
@@ -90,9 +89,10 @@ def cached_plan(
         for part, branch in zip(plan.parts, filter["$or"], strict=True):
             parts.append((part, branch, start))
             start += _values_in(branch)
+    values = _values_of(filter)
     try:
         for part, conditions, start in parts:
-            _add_source(cached, part, _positions(conditions, start))
+            _add_source(cached, part, _positions(conditions, start), values)
     except KeyError:
         return None  # a condition on an indexed field is nested
     for rival in plan.rivals:
@@ -108,7 +108,7 @@ def _source_of(plan: Plan, positions: Positions) -> CachedSource:
     """Return the cached form of a plan's index ranges. Raises KeyError if a value is nested."""
     [source] = plan.sources
     fields = source.index.fields
-    found = [positions[path, "$eq"] for path, _ in fields[: plan.equals]]
+    found = [_positions_of(positions, path) for path, _ in fields[: plan.equals]]
     maker = None
     if plan.equals < len(fields) and fields[plan.equals][0] in plan.limits:
         maker = _range_maker(positions, *fields[plan.equals])
@@ -116,32 +116,49 @@ def _source_of(plan: Plan, positions: Positions) -> CachedSource:
     return CachedSource(source.index, source.multikey, equals, plan.merged, maker)
 
 
-def _add_source(cached: CachedPlan, plan: Plan, positions: Positions) -> None:
+def _add_source(cached: CachedPlan, plan: Plan, positions: Positions, values: list[Any]) -> None:
     """Add a plan's index and the values for which it is valid. Raises KeyError as _source_of."""
     cached.sources.append(_source_of(plan, positions))
     cached.constants += [
-        (positions[path, "$eq"][0], value) for path, value in plan.constants.items()
+        (_positions_of(positions, path)[0], value) for path, value in plan.constants.items()
     ]
-    cached.limits += [(positions[path, "$eq"][0], *limited) for path, limited in plan.where.items()]
+    fixed = {at for at, _ in cached.constants}
+    for path, operator, allowed in plan.guards:
+        found = _positions_of(positions, path, operator)
+        if allowed is None:
+            cached.constants += [(at, values[at]) for at in found]
+        else:
+            cached.limits += [(at, *allowed) for at in found if at not in fixed]
+
+
+def _positions_of(positions: Positions, path: str, operator: str = "$eq") -> range:
+    """Return the positions of an operator's values. $in stands in for a missing $eq."""
+    if operator == "$eq" and (path, operator) not in positions:
+        operator = "$in"
+    return positions[path, operator]
+
+
+def _values_of(condition: Any) -> list[Any]:
+    """Return the values in a condition, in the order of their positions."""
+    if not isinstance(condition, (dict, list)):
+        return [condition]
+    parts = condition.values() if isinstance(condition, dict) else condition
+    return [value for part in parts for value in _values_of(part)]
 
 
 def _values_in(condition: Any) -> int:
-    """Count the values in a condition."""
-    if isinstance(condition, dict):
-        return sum(map(_values_in, condition.values()))
-    return sum(map(_values_in, condition)) if isinstance(condition, list) else 1
+    return len(_values_of(condition))
 
 
 def _positions(filter: Mapping[str, Any], start: int) -> Positions:
-    """Map each (path, operator) to the positions of its values. $in is listed under $eq."""
+    """Map each (path, operator) to the positions of its values."""
     positions: Positions = {}
     for path, condition in filter.items():
         for operator, argument in (
             condition if isinstance(condition, dict) else {"$eq": condition}
         ).items():
             values = _values_in(argument)
-            name = "$eq" if operator == "$in" else operator
-            positions[path, name] = range(start, start + values)
+            positions[path, operator] = range(start, start + values)
             start += values
     return positions
 

@@ -1,0 +1,160 @@
+"""A partial index serves the queries that imply its filter, and no others."""
+
+import random
+from datetime import datetime, timezone
+
+import pytest
+
+import velocity
+from velocity._core.filter import Filter
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.language.expressions.sort import sort_key
+
+TIME = datetime(2020, 1, 1, tzinfo=timezone.utc)
+VALUES = [None, 0, 1, 1.0, 2, 2.5, 3, True, "", "a", "b", b"a", TIME, float("nan")]
+TYPES = ["number", "int", "double", "string", "bool", "null", "array", "object", ["int", "string"]]
+PATHS = ["a", "a", "a", "a.b", "a.0"]
+
+
+def stored(rng, lists):
+    kind = rng.random()
+    if lists and kind < 0.3:
+        return [stored(rng, kind < 0.1) for _ in range(rng.randrange(3))]
+    return {"b": stored(rng, lists)} if kind > 0.8 else rng.choice(VALUES)
+
+
+def argument(rng, operator):
+    if operator == "$in":
+        return rng.sample(VALUES, rng.randrange(1, 3))
+    if operator == "$exists":
+        return rng.random() < 0.8
+    if operator == "$regex":
+        return rng.choice(["^a", "b"])
+    return rng.choice(TYPES if operator == "$type" else rng.choice([VALUES, VALUES[1:7]]))
+
+
+def operators(rng):
+    common = ["$eq", "$in", "$gt", "$gte", "$lt", "$lte", "$exists", "$type"]
+    return rng.sample([*common, *common, "$ne", "$regex"], rng.choice([1, 1, 1, 2]))
+
+
+def filter_of(rng, path, names, form):
+    def one():
+        return {path: {name: argument(rng, name) for name in names}}
+
+    if form in ("$and", "$or"):
+        return {form: [one(), one()]}
+    return {**one(), "$and": [one()]} if form == "both" else one()
+
+
+def form(rng):
+    return rng.choice(["plain"] * 5 + ["$and", "$or", "both"])
+
+
+@pytest.mark.parametrize(
+    "seeds", [range(12), pytest.param(range(12, 100), marks=pytest.mark.slow)], ids=["few", "many"]
+)
+def test_queries_agree_with_a_scan(seeds):
+    used = 0
+    for seed in seeds:
+        rng = random.Random(seed)
+        path, lists = rng.choice(PATHS), rng.random() < 0.5
+        where = filter_of(rng, path, own := operators(rng), form(rng))
+        documents = {f"d{n}": {"a": stored(rng, lists), "n": n} for n in range(60)}
+        documents["missing"] = {"n": -1}
+        with velocity.open() as db:
+            c = db.create_collection("c")
+            c.put_many(documents.items())
+            c.create_index(rng.choice([[path], [f"-{path}"], ["n"], [path, "n"]]), where=where)
+            for _ in range(5):
+                names, shape = rng.choice([own, ["$eq"], operators(rng)]), form(rng)
+                sort = rng.choice([None, None, path, "n"])
+                queries = [where, *(filter_of(rng, path, names, shape) for _ in range(8))]
+                for query in queries:
+                    check(c, documents, query, sort, (seed, where, query))
+                    # Plans anew, so that the next query finds this plan cached.
+                    used += c.explain(query, sort)["plan"] != "scan" and query is not where
+    assert used > 2 * len(seeds)
+
+
+def check(c, documents, query, sort, case):
+    matches = Filter(query).matches
+    expected = sorted(id for id, fields in documents.items() if matches(fields))
+    found = c.find(query, sort)
+    assert sorted(each.id for each in found) == expected, case
+    assert c.count(query) == len(expected), case
+    if sort:
+        keys = [sort_key(each.to_dict(), ((sort, 1),)) for each in found]
+        assert keys == sorted(keys), case
+
+
+@pytest.fixture(scope="module")
+def jobs():
+    schema = velocity.Schema("jobs").add_field("number", "int", unique=True)
+    with velocity.open() as db:
+        jobs = db.create_collection("jobs", schema)
+        jobs.create_index("ticket", unique=True, where={"ticket": {"$exists": True}})
+        jobs.create_index("size", where={"size": {"$gt": 10}})
+        jobs.create_index("at", where={"state": {"$in": ["new", "late"]}})
+        jobs.put_many((f"o{n}", {"state": "done", "size": 1}) for n in range(2500))
+        jobs.put_many(
+            (
+                f"j{n}",
+                {"number": n, "ticket": n, "size": n, "at": n, "state": ["new", "late"][n % 2]},
+            )
+            for n in range(50)
+        )
+        yield jobs
+
+
+@pytest.mark.parametrize(
+    ("query", "sort", "index"),
+    [
+        ({"ticket": 7}, None, "ticket_1"),
+        ({"ticket": {"$in": [1, "a"]}}, None, "ticket_1"),
+        ({"ticket": {"$lt": 7}}, None, "ticket_1"),
+        ({"ticket": {"$exists": True}}, None, "ticket_1"),
+        ({"ticket": {"$type": "int"}}, "-ticket", "ticket_1"),
+        ({"ticket": None}, None, None),
+        ({"ticket": {"$in": [1, None]}}, None, None),
+        ({}, "ticket", None),
+        ({"number": {"$in": [1, 2]}}, None, "number_1_unique"),
+        ({"number": {"$gte": 10, "$lt": 20}}, "number", "number_1_unique"),
+        ({"number": {"$type": "int"}}, None, "number_1_unique"),
+        ({"$or": [{"number": 1}, {"number": {"$gt": 40}}]}, None, "number_1_unique"),
+        ({"number": {"$exists": True}}, None, None),
+        ({"size": {"$gt": 10}}, None, "size_1"),
+        ({"size": {"$gte": 10.5}}, None, "size_1"),
+        ({"size": {"$gte": 10}}, None, None),
+        ({"state": "late"}, "at", "at_1"),
+        ({"state": "done"}, "at", None),
+    ],
+    ids=str,
+)
+def test_the_index_is_used_if_its_filter_is_implied(jobs, query, sort, index):
+    assert set(jobs.explain(query, sort)["index"]) == ({index} if index else set())
+
+
+@pytest.mark.parametrize(
+    ("planned", "inside", "outside"),
+    [
+        ({"ticket": 7}, {"ticket": 8}, {"ticket": None}),
+        ({"number": {"$gte": 10}}, {"number": {"$gte": 20.5}}, {"number": {"$gte": "a"}}),
+        ({"size": {"$gte": 30}}, {"size": {"$gte": 11}}, {"size": {"$gte": 10}}),
+        ({"state": "new"}, {"state": "late"}, {"state": "done"}),
+        (
+            {"ticket": {"$exists": True}},
+            {"ticket": {"$exists": True}},
+            {"ticket": {"$exists": False}},
+        ),
+    ],
+    ids=str,
+)
+def test_a_cached_plan_serves_only_values_that_imply_the_filter(
+    jobs, planned, inside, outside, monkeypatch
+):
+    jobs.explain(planned)
+    assert len(jobs.find(outside)) == jobs._count_filter(outside)
+    jobs.explain(planned)
+    monkeypatch.setattr(DirectCollection, "_query", None)
+    assert len(jobs.find(inside)) == jobs._count_filter(inside) > 0

@@ -1,0 +1,215 @@
+"""Decides whether a filter implies the filter of a partial index, and for which other values.
+
+The index's filter is split into *atoms*, each one operator on one path, and every atom must follow
+from one atom of the query. Equalities, comparisons, $type and $exists hold if *any* value at the
+path passes, so one follows from another if it accepts all the values that the other accepts. That
+is not true of negations: [5, None] equals 5 and fails {"$ne": None}. All other atoms therefore
+follow only from identical ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from velocity._core.filter_arguments import type_bits
+from velocity.py.language.conditions import Conditions, Term, conditions_of
+
+End = tuple[Any, bool] | None  # a bound's value, and whether it is inclusive
+
+_TYPE_NAMES: dict[type, str] = {
+    str: "string", int: "int", float: "float", bool: "bool", bytes: "bytes", datetime: "date"
+}  # fmt: skip
+_NUMBERS = (int, float)
+_LOWER, _UPPER = ("$gt", "$gte"), ("$lt", "$lte")
+
+
+class Allowed(NamedTuple):
+    """A set of values: those of these types, within the bounds, and in `among` if that is given."""
+
+    types: tuple[type, ...]
+    low: End = None
+    high: End = None
+    among: frozenset[Any] | None = None
+
+    def has(self, value: Any) -> bool:
+        """As `_Shape.is_valid_for` decides it for a cached plan."""
+        if type(value) not in self.types or (self.among is not None and value not in self.among):
+            return False
+        low, high = self.low, self.high
+        if low is not None and not (value >= low[0] if low[1] else value > low[0]):
+            return False
+        return high is None or bool(value <= high[0] if high[1] else value < high[0])
+
+
+NOT_NULL = Allowed(tuple(_TYPE_NAMES))
+
+
+class Guard(NamedTuple):
+    """The values that one operator of a filter may have. None allows only its present ones."""
+
+    path: str
+    operator: str  # "$eq" for a condition without an operator
+    allowed: Allowed | None
+
+
+class _Atom(NamedTuple):
+    path: str  # or an operator such as $or
+    operator: str
+    argument: Any
+    nested: bool  # it is not a key of the filter itself, so a guard cannot refer to it
+
+
+class Proof(NamedTuple):
+    """An implication. With `general`, it holds for all filters of the shape within the guards."""
+
+    guards: list[Guard]
+    general: bool
+
+
+def proof_of(where: Conditions, query: Conditions) -> Proof | None:
+    """Return why every match of `query` matches `where`, or None if that is not certain."""
+    given = list(_atoms(query.terms))
+    given += [_Atom(path, "$eq", value, True) for path, value in query.constants().items()]
+    return _proof(list(_atoms(where.terms)), given)
+
+
+def _proof(wanted: Sequence[_Atom], given: Sequence[_Atom]) -> Proof | None:
+    proofs = []
+    for atom in wanted:
+        proof = _proof_of_atom(atom, given)
+        if proof is None:
+            return None
+        proofs.append(proof)
+    guards = [guard for proof in proofs for guard in proof.guards]
+    return Proof(guards, all(proof.general for proof in proofs))
+
+
+def _proof_of_atom(wanted: _Atom, given: Sequence[_Atom]) -> Proof | None:
+    for atom in given:
+        if atom.path != wanted.path:
+            continue
+        if (allowed := _allowed(wanted, atom)) is not None:
+            return Proof([Guard(atom.path, atom.operator, allowed)], not atom.nested)
+        if _follows(wanted, atom):
+            return _fixed(atom)
+    if wanted.path == "$or":
+        for branch in wanted.argument:
+            if (proof := _proof(_atoms_of(branch), given)) is not None:
+                return proof
+    for atom in given:
+        if atom.path == "$or" and all(
+            _proof_of_atom(wanted, _atoms_of(branch)) for branch in atom.argument
+        ):
+            return _fixed(atom)
+    return None
+
+
+def _fixed(atom: _Atom) -> Proof:
+    """Return the proof from an atom with exactly these values."""
+    operators = list(atom.argument) if atom.operator == "$regex" else [atom.operator]
+    return Proof([Guard(atom.path, each, None) for each in operators], not atom.nested)
+
+
+def _atoms_of(filter: Mapping[str, Any]) -> list[_Atom]:
+    return list(_atoms(conditions_of(filter).terms))
+
+
+def _atoms(terms: Sequence[Term]) -> Iterator[_Atom]:
+    for name, condition, nested in terms:
+        if name.startswith("$") or not _has_operators(condition):
+            yield _Atom(name, "$eq", condition, nested)
+            continue
+        for operator, argument in condition.items():
+            if operator == "$regex":
+                pattern = {
+                    key: condition[key] for key in (operator, "$options") if key in condition
+                }
+                yield _Atom(name, operator, pattern, nested)
+            elif operator != "$options":
+                yield _Atom(name, operator, argument, nested)
+
+
+def _has_operators(condition: Any) -> bool:
+    return isinstance(condition, Mapping) and any(str(key).startswith("$") for key in condition)
+
+
+def _allowed(wanted: _Atom, atom: _Atom) -> Allowed | None:
+    """Return a set of arguments, which includes the atom's own, for which it implies `wanted`."""
+    if atom.operator not in ("$eq", "$in", *_LOWER, *_UPPER):
+        return None
+    values = atom.argument if atom.operator == "$in" else [atom.argument]
+    if not values:
+        return None
+    allowed = _arguments(wanted, atom.operator, _comparable(values[0]))
+    return allowed if allowed is not None and all(map(allowed.has, values)) else None
+
+
+def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed | None:
+    """Return arguments with which `operator` implies `wanted`, preferably of these types."""
+    is_equality = operator in ("$eq", "$in")
+    argument = wanted.argument
+    if wanted.operator == "$exists":
+        return NOT_NULL if argument else None
+    if wanted.operator == "$type":
+        # An int matches floats too, and a float matches ints.
+        bits = type_bits(argument)
+        names = {kind: [_TYPE_NAMES[each] for each in _group(kind)] for kind in _TYPE_NAMES}
+        return Allowed(tuple(kind for kind in names if not type_bits(names[kind]) & ~bits))
+    if wanted.operator in ("$eq", "$in") and is_equality:
+        values = argument if wanted.operator == "$in" else [argument]
+        return Allowed(types, among=frozenset(each for each in values if type(each) in types))
+    if wanted.operator in _LOWER and (is_equality or operator in _LOWER):
+        included = wanted.operator == "$gte" or operator == "$gt"
+        return Allowed(_comparable(argument), low=(argument, included))
+    if wanted.operator in _UPPER and (is_equality or operator in _UPPER):
+        included = wanted.operator == "$lte" or operator == "$lt"
+        return Allowed(_comparable(argument), high=(argument, included))
+    return None
+
+
+def _comparable(value: Any) -> tuple[type, ...]:
+    """Return the types that a value can equal or be compared with, if it is a scalar."""
+    return _group(type(value)) if type(value) in _TYPE_NAMES else ()
+
+
+def _group(kind: type) -> tuple[type, ...]:
+    return _NUMBERS if kind in _NUMBERS else (kind,)
+
+
+def _follows(wanted: _Atom, atom: _Atom) -> bool:
+    """Whether an atom with exactly its present argument implies another one on the same path."""
+    if wanted.operator == atom.operator and _same(wanted.argument, atom.argument):
+        return True
+    if atom.operator == "$in":
+        each = (atom._replace(operator="$eq", argument=value) for value in atom.argument)
+        return all(
+            _is_scalar(one.argument) and (_allowed(wanted, one) or _follows(wanted, one))
+            for one in each
+        )
+    if wanted.operator == "$in" and atom.operator == "$eq" and atom.argument is None:
+        return any(value is None for value in wanted.argument)
+    if wanted.operator == "$exists" and wanted.argument:
+        return atom.operator in ("$type", "$regex") or (
+            atom.operator == "$exists" and bool(atom.argument)
+        )
+    if wanted.operator == "$type" and atom.operator in ("$type", "$regex"):
+        bits = type_bits(atom.argument if atom.operator == "$type" else "string")
+        return not bits & ~type_bits(wanted.argument)
+    return False
+
+
+def _is_scalar(value: Any) -> bool:
+    return value is None or type(value) in _TYPE_NAMES
+
+
+def _same(a: Any, b: Any) -> bool:
+    """Whether two conditions are equal, including their types (True is not 1)."""
+    if type(a) is not type(b):
+        return False
+    if isinstance(a, dict):
+        return list(a) == list(b) and all(map(_same, a.values(), b.values()))
+    if isinstance(a, (list, tuple)):
+        return len(a) == len(b) and all(map(_same, a, b))
+    return bool(a == b)
