@@ -72,12 +72,12 @@ class Group:
         if "_id" not in fields:
             context.fail("_id is required. Set it to the group key, or to None for a single group")
         self.key_spec = fields["_id"]
-        self._key = context.at("_id").expression(self.key_spec)
+        self.key = context.at("_id").expression(self.key_spec)
         self._scope = context.scope
         self.fields = _fields_of(context, fields)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
-        key_of, scope = self._key, self._scope
+        key_of, scope = self.key, self._scope
         groups: dict[bytes, tuple[Any, list[State]]] = {}
         accumulators = GroupAccumulators(self.fields, scope)
         for document in documents:
@@ -94,12 +94,19 @@ class Group:
 
 
 @stage("$sortByCount", "expression")
-def _sort_by_count(context: Context, spec: Any) -> Stage:
+class SortByCount:
     """`{_id, count}` per distinct value, most frequent first."""
-    if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
-        context.fail(f"expected a '$path' or an operator expression, got {spec!r:.80}")
-    group = Group(context, {"_id": spec, "count": {"$sum": 1}})
-    return lambda documents: sorted(group(documents), key=lambda each: -each["count"])
+
+    def __init__(self, context: Context, spec: Any) -> None:
+        if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
+            context.fail(f"expected a '$path' or an operator expression, got {spec!r:.80}")
+        self.group = Group(context, {"_id": spec, "count": {"$sum": 1}})
+
+    def result(self, groups: Iterable[Fields]) -> list[Fields]:
+        return sorted(groups, key=lambda each: -each["count"])
+
+    def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
+        return self.result(self.group(documents))
 
 
 def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:

@@ -95,6 +95,7 @@ class Lookup:
         if ("localField" in fields) is not ("foreignField" in fields):
             context.fail("localField and foreignField must be given together")
         assert context.database is not None  # this stage is not allowed in updates
+        self.spec = fields  # for pushdown
         self._database, self._name = context.database, ""
         if "from" in fields:
             self._name = other_collection(context, fields["from"], "from")

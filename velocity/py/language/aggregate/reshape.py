@@ -19,21 +19,32 @@ from velocity.py.language.expressions.values import (
 from velocity.py.language.unknown_names import unknown_name
 
 
-def _each(change: Callable[[Fields], Fields]) -> Stage:
-    return lambda documents: map(change, documents)
+class Reshape:
+    """A stage that changes each document. It has its definition as `project` if it is a $project,
+    or as `add` if it is an $addFields.
+    """
+
+    def __init__(
+        self, change: Callable[[Fields], Fields], *, project: Any = None, add: Any = None
+    ) -> None:
+        self._change = change
+        self.project, self.add = project, add
+
+    def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
+        return map(self._change, documents)
 
 
 @stage("$project", "{path: 1, 0 or expression, ...}", in_updates=True)
 def _project(context: Context, spec: Any) -> Stage:
     """Includes, excludes or computes fields, also in the dicts of a list."""
-    return _each(compile_project(context, spec))
+    return Reshape(compile_project(context, spec), project=spec)
 
 
 @stage("$addFields", "{path: expression, ...}", in_updates=True)
 @stage("$set", "{path: expression, ...}", in_updates=True)
 def _set(context: Context, spec: Any) -> Stage:
     """Sets fields."""
-    return _each(compile_add_fields(context, spec))
+    return Reshape(compile_add_fields(context, spec), add=spec)
 
 
 @stage("$unset", "path or [path, ...]", in_updates=True)
@@ -44,7 +55,8 @@ def _unset(context: Context, spec: Any) -> Stage:
         context.fail(f"expected a path or a non-empty list of paths, got {spec!r:.80}")
     for path in paths:
         checked_path(context.location, path)
-    return _each(compile_project(context, dict.fromkeys(paths, 0)))
+    excluded = dict.fromkeys(paths, 0)
+    return Reshape(compile_project(context, excluded), project=excluded)
 
 
 def _replacing(context: Context, expression: Expression) -> Stage:
@@ -56,7 +68,7 @@ def _replacing(context: Context, expression: Expression) -> Stage:
             context.fail(f"the new document must be a dict, got {kind_of(made)}")
         return made
 
-    return _each(replace)
+    return Reshape(replace)
 
 
 @stage("$replaceRoot", "{newRoot: expression}", in_updates=True)
@@ -120,32 +132,30 @@ class Unwind:
         path = fields.get("path")
         if not isinstance(path, str) or not path.startswith("$"):
             context.fail(f"path must be a string that starts with '$', got {path!r:.80}")
-        self._parts = checked_path(context.location, path[1:])
-        self._preserve = fields.get("preserveNullAndEmptyArrays", False)
-        if not isinstance(self._preserve, bool):
-            context.fail(
-                f"preserveNullAndEmptyArrays must be a boolean, got {self._preserve!r:.80}"
-            )
+        self.parts = checked_path(context.location, path[1:])
+        self.preserve = fields.get("preserveNullAndEmptyArrays", False)
+        if not isinstance(self.preserve, bool):
+            context.fail(f"preserveNullAndEmptyArrays must be a boolean, got {self.preserve!r:.80}")
         index = fields.get("includeArrayIndex")
-        self._index = None
+        self.index = None
         if index is not None:
-            self._index = checked_path(f"{context.location}: includeArrayIndex", index)
+            self.index = checked_path(f"{context.location}: includeArrayIndex", index)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         for document in documents:
             value: Any = document
-            for part in self._parts:
+            for part in self.parts:
                 value = value.get(part, MISSING) if isinstance(value, dict) else MISSING
             if isinstance(value, list) and value:
                 for position, item in enumerate(value):
-                    yield self._numbered(with_value(document, self._parts, item), position)
+                    yield self._numbered(with_value(document, self.parts, item), position)
             elif value is None or value is MISSING or value == []:
-                if self._preserve:
+                if self.preserve:
                     if value == []:
-                        document = with_value(document, self._parts, MISSING)
+                        document = with_value(document, self.parts, MISSING)
                     yield self._numbered(document, None)
             else:
                 yield self._numbered(document, None)
 
     def _numbered(self, document: Fields, position: int | None) -> Fields:
-        return document if self._index is None else with_value(document, self._index, position)
+        return document if self.index is None else with_value(document, self.index, position)

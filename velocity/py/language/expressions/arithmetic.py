@@ -7,6 +7,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from decimal import ROUND_DOWN, Context, Decimal
 from functools import reduce
+from operator import add as plus
 from operator import and_, or_, xor
 from typing import Any
 
@@ -47,7 +48,8 @@ def add(location: str, *values: Any) -> Any:
         fail(location, f"at most one argument can be a datetime, got {len(moments)}")
     numbers = [value for value in values if not isinstance(value, datetime)]
     check_numbers(location, *numbers)
-    total = widen_on_overflow(sum(numbers))
+    # Not sum(), whose rounding of floats depends on the Python version.
+    total = widen_on_overflow(reduce(plus, numbers, 0))
     return shifted(location, moments[0], total) if moments else total
 
 
