@@ -20,11 +20,13 @@ from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.guard import Guard
+from velocity.py.server.idle_watches import IdleWatches
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
+from velocity.py.server.watch_request import WatchIsIdle
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import OUTCOME_TEXT, error_data
@@ -77,6 +79,7 @@ class Server:
         self._threaded: list[ThreadServer] = []
         self._threads: dict[Wait, BackgroundThread] = {}
         self._sessions: dict[int, tuple[Session, Guard]] = {}  # by connection
+        self._engine, self._idle_watches = backend.engine, IdleWatches()
         self._rejections = RejectionLog()
         self._lock = native_lock()  # guards _threads
         self._handler = FastPathHandler(backend.engine)
@@ -151,7 +154,7 @@ class Server:
         self._core.join()
         with self._lock:
             threads = list(self._threads.values())
-        join_with_grace(threads)
+        join_with_grace(threads + self._idle_watches.close())
 
     def _start(self, work: Callable[..., None], *args: object) -> None:
         registered = Wait()
@@ -192,7 +195,7 @@ class Server:
             return ERROR, encoded(error_data(error))
         if guard.checks_writes:
             request.restrict(guard.checks_reads, guard.checks_writes)
-        self._sessions[request.connection] = Session(), guard
+        self._sessions[request.connection] = Session(self._engine), guard
         return WELCOME, about
 
     def _handle_calls(self, idle: float | None) -> None:
@@ -207,7 +210,11 @@ class Server:
             session, guard = client
             request.begin()
             if request.kind == CALL:
-                reply = guard.answer(request.payload, session)
+                try:
+                    reply = guard.answer(request.payload, session)
+                except WatchIsIdle as waiting:
+                    self._idle_watches.add(waiting.request, request)
+                    continue
             else:
                 reply = guard.answer_documents(self._handler, request.kind, request.payload)
             request.answer(*reply)

@@ -12,41 +12,31 @@ from dataclasses import fields
 from itertools import takewhile
 from typing import Any
 
-from velocity._core.engine import QueryResult, remove_expired
+from velocity._core.engine import Engine, QueryResult, remove_expired
 from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import common_scope
-from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.backends.direct import direct
 from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import id_range
-from velocity.py.records.change_event import ChangeEvent
 from velocity.py.server.backups import INTERRUPTED, BackupStream
+from velocity.py.server.watch_request import Changes, ServedWatch, WatchIsIdle, WatchRequest
 from velocity.py.server.watch_retention import retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
-WAIT_MAX = 1.0  # maximum seconds that a client's watch may block a thread
 RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"
-
-Position = tuple[int, int | None]  # sequence number, and position in the batch or None
-
-
-class ServedWatch(Watch):
-    """A client's watch. It does not keep the process alive, so it may outlive the main thread."""
-
-    _ends_with_main_thread = False
 
 
 class Session:
     """The resources that one connection has open."""
 
-    def __init__(self) -> None:
-        self.watch: Watch | None = None
-        self.watched: DirectCollection | None = None
-        self.position: Position | None = None  # of the last change sent to the client
+    def __init__(self, idle_engine: Engine | None = None) -> None:
+        """A watch on `idle_engine` raises WatchIsIdle instead of waiting."""
+        self.idle_engine = idle_engine
+        self.watch: ServedWatch | None = None
         self.backup: BackupStream | None = None
         self.closed = False
 
@@ -54,8 +44,7 @@ class Session:
         """Release the resources of a closed connection. Idempotent and thread-safe."""
         self.closed = True
         if self.watch is not None:
-            if self.watched is not None:
-                retain_changes(self.watched)
+            retain_changes(self.watch.collection)
             self.watch.close()
         if self.backup is not None:
             self.backup.close()
@@ -156,33 +145,19 @@ def _scan_page(
 
 
 def _watch(
-    collection: Collection,
-    session: Session,
-    filter: Any,
-    since: Any,
-    seconds: float,
-) -> tuple[list[ChangeEvent], int, Position]:
-    """Wait for the changes after `since`. Return (events, sequence number read, new position)."""
-    if session.watch is None or since != session.position:
+    collection: Collection, session: Session, filter: Any, since: Any, seconds: float
+) -> Changes:
+    """Wait for the changes after `since`."""
+    if session.watch is None or since != session.watch.position:
         if session.watch is not None:
             session.watch.close()
-        after = since
-        if type(since) is tuple:
-            sequence, position = since
-            after = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
-        local = direct(collection)
-        session.watch, session.watched = ServedWatch(local, filter, after), local
-    watch = session.watch
-    start = watch._reader.sequence
-    first = watch.next(min(float(seconds), WAIT_MAX))
-    events = [] if first is None else [first, *watch._events]
-    read = watch._reader.sequence
-    if watch.closed:  # by a stopping server, which discards the events that were read
-        return [], start, (start, None) if since is None else since
-    session.position = read, None
-    if events and events[-1].sequence > read:  # part of a large batch
-        session.position = events[-1].sequence, events[-1].position
-    return events, read, session.position
+        session.watch = ServedWatch(direct(collection), filter, since)
+    request = WatchRequest(session.watch, since, float(seconds))
+    if session.watch.collection._engine is not session.idle_engine:
+        return request.wait()
+    if (changes := request.poll()) is None:
+        raise WatchIsIdle(request)
+    return changes
 
 
 def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:

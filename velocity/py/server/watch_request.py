@@ -1,0 +1,75 @@
+"""WatchRequest: a client's request for the next changes of its watch."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.watch import Watch
+from velocity.py.records.change_event import ChangeEvent
+
+WAIT_MAX = 1.0  # maximum seconds until a request is answered
+
+Position = tuple[int, int | None]  # sequence number, and position in the batch or None
+Changes = tuple[list[ChangeEvent], int, Position]  # events, sequence number read, new position
+
+
+class ServedWatch(Watch):
+    """A client's watch. It does not keep the process alive, so it may outlive the main thread."""
+
+    _ends_with_main_thread = False
+
+    def __init__(self, collection: DirectCollection, filter: Any, since: Any) -> None:
+        if type(since) is tuple:
+            sequence, position = since
+            since = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
+        super().__init__(collection, filter, since)
+        self.collection = collection
+        self.position: Position | None = None  # of the last change sent to the client
+
+
+class WatchRequest:
+    """Waits at most `seconds` for the changes after `since`."""
+
+    def __init__(self, watch: ServedWatch, since: Any, seconds: float) -> None:
+        self.watch, self._since = watch, since
+        self.deadline = time.monotonic() + (min(seconds, WAIT_MAX) if seconds > 0 else 0.0)
+        self._start = watch._reader.sequence
+        self.change_count = -1  # of the collection, before the latest poll
+
+    @property
+    def sequence(self) -> int:
+        """The sequence number up to which the changes have been read."""
+        sequence: int = self.watch._reader.sequence
+        return sequence
+
+    def wait(self) -> Changes:
+        """Block until there are changes, or until the deadline."""
+        return self._changes(self.watch.next(self.deadline - time.monotonic()))
+
+    def poll(self) -> Changes | None:
+        """Like `wait`, but return None instead of blocking."""
+        self.change_count = self.watch.collection.change_count
+        first = self.watch.next(0)
+        if first is None and not self.watch.closed and time.monotonic() < self.deadline:
+            return None
+        return self._changes(first)
+
+    def _changes(self, first: ChangeEvent | None) -> Changes:
+        watch = self.watch
+        events = [] if first is None else [first, *watch._events]
+        read = self.sequence
+        if watch.closed:  # by a stopping server, which discards the events that were read
+            return [], self._start, (self._start, None) if self._since is None else self._since
+        watch.position = read, None
+        if events and events[-1].sequence > read:  # part of a large batch
+            watch.position = events[-1].sequence, events[-1].position
+        return events, read, watch.position
+
+
+class WatchIsIdle(BaseException):
+    """Raised instead of waiting for changes. It is not an error, and is never sent."""
+
+    def __init__(self, request: WatchRequest) -> None:
+        self.request = request
