@@ -1,7 +1,8 @@
 """PagedScan: a scan that fetches one page of documents at a time.
 
 A document reflects the time at which its page was fetched. The caller's own later writes are
-visible, because the page is fetched again after each.
+visible, because the page is fetched again after each. That page is as small as the used part of the
+last, so a scan that writes each document fetches few that it does not return.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ class PagedScan(Iterator[Any]):
         self._left = sys.maxsize if limit is None else limit
         self._page: list[Any] = []  # in reverse order
         self._more = True
+        self._taken = 0  # items returned since the last fetch
         self._size = PAGE_FIRST if limit is None else PAGE_MAX
         self._lock = released_on_fork(threading.RLock())
 
@@ -45,10 +47,10 @@ class PagedScan(Iterator[Any]):
         detect_fork()
         with self._lock:
             if self._page and not self._is_current():
-                self._page, self._more, self._size = [], True, PAGE_FIRST
+                self._page, self._more, self._size = [], True, self._taken
             if self._left and not self._page and self._more:
                 page, self._more = self._fetch(min(self._size, self._left))
-                self._page = page[::-1]
+                self._page, self._taken = page[::-1], 0
                 self._size = min(2 * self._size, PAGE_MAX)
             if not self._left or not self._page:
                 raise StopIteration
@@ -67,4 +69,5 @@ class PagedScan(Iterator[Any]):
         else:
             self._low = id + b"\0"
         self._left -= 1
+        self._taken += 1
         return item
