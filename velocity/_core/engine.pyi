@@ -1,6 +1,7 @@
 """The database engine: collections of documents in one directory, or in memory only."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
 from typing import IO, Any, TypeVar, final, overload
 
 from velocity._core.document import Document
@@ -209,12 +210,28 @@ class CollectionBase:
         """Encode an update with operators, or return None if the core does not cover it."""
     def delete(self, id: str, *, consistency: Any = None) -> bool: ...
     def insert_many(
-        self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Any = None
+        self,
+        pairs: Iterable[Any],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Any = None,
+        timeout: float | timedelta | None = None,
     ) -> int: ...
     def put_many(
-        self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Any = None
+        self,
+        pairs: Iterable[Any],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Any = None,
+        timeout: float | timedelta | None = None,
     ) -> int: ...
-    def delete_many(self, ids: Iterable[str], *, consistency: Any = None) -> int: ...
+    def delete_many(
+        self,
+        ids: Iterable[str],
+        *,
+        consistency: Any = None,
+        timeout: float | timedelta | None = None,
+    ) -> int: ...
     def compare_and_swap(
         self,
         id: Any,

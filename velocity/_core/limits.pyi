@@ -44,7 +44,7 @@ class Limits:
 
 @final
 class on_cancel:
-    """Encloses a wait, which `callback` ends. The thread that cancels the call runs it."""
+    """Encloses a wait, which `callback` ends. It may run on any thread, and more than once."""
 
     def __new__(cls, callback: Callable[[], object]) -> on_cancel: ...
     def __enter__(self) -> None: ...
@@ -61,6 +61,14 @@ class Meter:
 
 def is_limited() -> bool:
     """Return whether the running call has limits."""
+
+def is_cancelled() -> bool:
+    """Return whether the running call was cancelled."""
+
+def within(
+    timeout: float | timedelta | None, function: Callable[..., _T], /, *args: Any, **kwargs: Any
+) -> _T:
+    """Call a function with a timeout, unless that is None."""
 
 def remaining() -> float | None:
     """Return the seconds until the deadline, always positive, or None if there is none."""

@@ -27,7 +27,7 @@ cdef extern from "Python.h":
     object PyContext_CopyCurrent()
     Py_ssize_t Py_REFCNT(PyObject *o)
 
-DEF SECONDS_MAX = 1e8   # longer timeouts are infinite
+DEF SECONDS_MAX = 1e8   # longer timeouts are clamped
 DEF SHARED_MIN = 8      # an object with this many references is counted as shared
 DEF DEPTH_MAX = 200     # of the containers that are measured
 
@@ -56,7 +56,7 @@ cdef double seconds_of(object timeout) except -1:
     seconds = timeout.total_seconds() if hasattr(timeout, "total_seconds") else timeout
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not seconds > 0:
         raise QueryError(f"timeout must be a positive number of seconds, got {timeout!r:.80}")
-    return seconds if seconds < SECONDS_MAX else INFINITY
+    return seconds if seconds < SECONDS_MAX else SECONDS_MAX
 
 
 @cython.final
@@ -134,9 +134,8 @@ cdef class on_cancel:
             with cython.critical_section(limits):
                 limits.callbacks = [*(limits.callbacks or ()), self.callback]
             limits = limits.outer
-        if limits_check():
-            self.__exit__(None, None, None)
-            raise_stopped()
+        if is_cancelled():
+            self.callback()
 
     def __exit__(self, kind, error, trace):
         cdef Limits limits = current()
@@ -181,6 +180,19 @@ cdef int raise_stopped() except -1:
 
 def is_limited():
     return limits_current() != NULL
+
+
+def is_cancelled():
+    cdef Limits limits = current()
+    while limits is not None and not limits.scope.limits.cancelled:
+        limits = limits.outer
+    return limits is not None
+
+
+def within(timeout, function, /, *args, **kwargs):
+    if timeout is None:
+        return function(*args, **kwargs)
+    return Limits(timeout).run(function, *args, **kwargs)
 
 
 def remaining():

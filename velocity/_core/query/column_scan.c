@@ -1,6 +1,7 @@
 /* column_scan.c: see column_scan.h. */
 #include "query/column_scan.h"
 
+#include "base/limits.h"
 #include "keydir/read.h"
 #include "query/column_filter.h"
 
@@ -146,6 +147,7 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
 
 vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,
                             vel_error *error) {
+    if (limits_check()) return VEL_E_STOPPED;
     s->columns.now = engine_now(e);
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) return status;

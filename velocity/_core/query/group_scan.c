@@ -1,6 +1,7 @@
 /* group_scan.c: see group_scan.h. */
 #include "query/group_scan.h"
 
+#include "base/limits.h"
 #include "query/column_filter.h"
 #include "scan/memory_scan.h"
 
@@ -81,9 +82,11 @@ static vel_status group_cached(vel_engine *e, vel_collection *c, vel_filter *f, 
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);
     for (size_t at = 0, count; !status && (count = column_filter_next(&filter, &r, at, matches));
-         at += count)
+         at += count) {
+        status = limits_check();
         for (size_t i = 0; i < count && !status; i++)
             if (matches[i]) status = add_row(g, &r, &columns, at + i);
+    }
     column_cache_leave(c);
     column_filter_close(&filter);
     return status;

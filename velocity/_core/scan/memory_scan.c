@@ -1,6 +1,7 @@
 /* memory_scan.c: see memory_scan.h. */
 #include "scan/memory_scan.h"
 
+#include "base/limits.h"
 #include "db/block.h"
 #include "keydir/read.h"
 
@@ -61,7 +62,8 @@ vel_status memory_read(const vel_engine *e, memory_marks *m, records_visit visit
             records[count++] = block_record(e, slab_at(&e->slab, ref));
         }
         if (count < BATCH) continue;
-        status = visit(context, records, count);
+        status = limits_check();
+        if (!status) status = visit(context, records, count);
         count = 0;
     }
     return status ? status : visit(context, records, count);
@@ -85,7 +87,8 @@ vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
     vel_status status = VEL_OK;
     if (!memory_order_is_faster(e, c)) {
         for (int i = 0; i < TABLE_CHUNKS && !walk->done && !status; i++)
-            status = engine_visit_next(e, c, walk, visit, context, error);
+            if (!(status = limits_check()))
+                status = engine_visit_next(e, c, walk, visit, context, error);
         return status;
     }
     visitor v = {e, visit, context, engine_now(e)};

@@ -19,6 +19,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import plain
+from velocity._core.limits import checked as interruptible
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Op
 from velocity.py.api.batch_transaction import BatchTransaction
@@ -41,8 +42,8 @@ def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> lis
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
         raise QueryError(f"operations must be an iterable of BatchOperation, got {kind}")
-    result = list(operations)
-    for position, operation in enumerate(result):
+    result = list(interruptible(operations))
+    for position, operation in enumerate(interruptible(result)):
         try:
             _check(operation, kinds)
         except VelocityError as error:
@@ -102,7 +103,7 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
     if not any(op.reads for op in batch):
         return apply_plain(db, batch, [])
     with suppress(*EDIT_FAILURES, NotFoundError, DuplicateKeyError):
-        return db._backend.apply([_without_reading(db, op) for op in batch])
+        return db._backend.apply([_without_reading(db, op) for op in interruptible(batch)])
     return _apply_reading(db, batch)
 
 
@@ -123,7 +124,7 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
 
     def ops() -> Iterator[Op]:
         nonlocal position
-        for op in batch:
+        for op in interruptible(batch):
             yield op.kind, db._handle(op.collection), op.id, op.fields, op.ttl, None
             position += 1
 
@@ -154,7 +155,7 @@ def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
 def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> list[Any]:
     """Run operations in a transaction and return their results."""
     results = []
-    for position, op in enumerate(operations):
+    for position, op in enumerate(interruptible(operations)):
         try:
             results.append(_perform(transaction, op, position))
         except VelocityError as error:
@@ -190,7 +191,7 @@ def _perform_on_found(
 ) -> int:
     with transaction.writing_matches(position, op.collection, filter, op.limit) as found:
         change = _change_of(op) if op.kind == "update" else None
-        for document in found:
+        for document in interruptible(found):
             if op.kind == "delete":
                 transaction.delete(op.collection, document.id)
             elif change is not None:

@@ -12,6 +12,7 @@ from velocity._core.document import Document
 from velocity._core.engine import as_pair
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.limits import checked
 from velocity.py.api.backend import Op
 from velocity.py.api.outcomes import finishing
 
@@ -48,7 +49,7 @@ def write_all(
 
     def ops() -> Iterator[Op]:
         nonlocal position
-        for position, pair in enumerate(items):  # noqa: B007
+        for position, pair in enumerate(checked(items)):  # noqa: B007
             yield kind, collection, *as_pair(pair), ttl, None
             position = None
 

@@ -35,6 +35,7 @@ from velocity._core.errors import (
     SchemaError,
 )
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.limits import checked
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Backend, Op, unsupported
@@ -47,7 +48,7 @@ from velocity.py.api.bulk import (
     write_all,
 )
 from velocity.py.api.distinct import distinct
-from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.api.methods import Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded import columns
@@ -88,7 +89,8 @@ class Collection(MutableMapping[str, Any]):
 
     A method that takes `consistency` raises `ConsistencyError` for a level that the collection does
     not allow. A write raises `SchemaError` if an id or a value cannot be stored or a document
-    violates the schema, and `UniqueError` if it would violate a unique index.
+    violates the schema, and `UniqueError` if it would violate a unique index. A method that
+    exceeds its `timeout` raises `QueryTimeoutError`, and has then changed nothing.
 
     Examples:
         >>> import velocity
@@ -390,7 +392,12 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def insert_many(
-        self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Level = None
+        self,
+        pairs: Iterable[Any],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
     ) -> int:
         """Insert several new documents atomically, and return their number.
 
@@ -398,6 +405,7 @@ class Collection(MutableMapping[str, Any]):
             pairs: `(id, fields)` pairs or `Document` objects.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             DuplicateKeyError: One of the ids already exists. Nothing was written.
@@ -407,7 +415,12 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def put_many(
-        self, pairs: Iterable[Any], *, ttl: TimeToLive | None = None, consistency: Level = None
+        self,
+        pairs: Iterable[Any],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
     ) -> int:
         """Insert or replace several documents atomically, and return their number.
 
@@ -415,21 +428,25 @@ class Collection(MutableMapping[str, Any]):
             pairs: `(id, fields)` pairs or `Document` objects.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
         self._check_level(consistency, True)
         return write_all(self, "put", pairs, ttl)
 
     @intercepted
-    def delete_many(self, ids: Iterable[str], *, consistency: Level = None) -> int:
+    def delete_many(
+        self, ids: Iterable[str], *, consistency: Level = None, timeout: Timeout = None
+    ) -> int:
         """Delete several documents atomically, and return how many existed.
 
         Args:
             ids: The ids of the documents.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
         self._check_level(consistency, True)
         deletes = [("delete", self, id, None, None, None) for id in id_list(ids, "delete")]
-        return sum(apply_to(self, deletes))
+        return sum(apply_to(self, checked(deletes)))
 
     @intercepted
     def compare_and_swap(
@@ -572,8 +589,14 @@ class Collection(MutableMapping[str, Any]):
         return document
 
     @intercepted
-    def clear(self) -> None:
-        """Delete every document that exists when the call begins."""
+    def clear(self, *, timeout: Timeout = None) -> None:
+        """Delete every document that exists when the call begins.
+
+        The call is not atomic. The time limit ends when the first documents are deleted.
+
+        Args:
+            timeout: The time limit of this call, in seconds. None means no limit.
+        """
         delete_all(self, self._ids())
 
     # --- queries ---
@@ -618,6 +641,7 @@ class Collection(MutableMapping[str, Any]):
         fields: Iterable[str] | None = None,
         *,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> QueryResult:
         """Return the documents that match a filter.
 
@@ -636,6 +660,7 @@ class Collection(MutableMapping[str, Any]):
                 MongoDB projection. None returns all fields.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             A `QueryResult`, which can be iterated and indexed like a list of documents.
@@ -662,6 +687,7 @@ class Collection(MutableMapping[str, Any]):
         *,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> Document | None:
         """Return the first matching document, or None if there is none.
 
@@ -672,6 +698,7 @@ class Collection(MutableMapping[str, Any]):
             fields: The fields to return, as for `find`.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: An argument is invalid.
@@ -679,7 +706,9 @@ class Collection(MutableMapping[str, Any]):
         return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
 
     @intercepted
-    def count(self, filter: Filter = None, *, consistency: Level = None) -> int:
+    def count(
+        self, filter: Filter = None, *, consistency: Level = None, timeout: Timeout = None
+    ) -> int:
         """Return the number of documents that match a filter.
 
         Args:
@@ -687,6 +716,7 @@ class Collection(MutableMapping[str, Any]):
                 documents.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The filter is invalid.
@@ -697,7 +727,12 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def distinct(
-        self, field: str, filter: Filter = None, *, consistency: Level = None
+        self,
+        field: str,
+        filter: Filter = None,
+        *,
+        consistency: Level = None,
+        timeout: Timeout = None,
     ) -> list[Any]:
         """Return the distinct values of a field in the matching documents, sorted.
 
@@ -708,6 +743,7 @@ class Collection(MutableMapping[str, Any]):
                 documents.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The path or the filter is invalid.
@@ -717,7 +753,9 @@ class Collection(MutableMapping[str, Any]):
         return self._repeatable(lambda: distinct(self, field, filter))
 
     @intercepted
-    def aggregate(self, pipeline: Objects, *, consistency: Level = None) -> list[dict[str, Any]]:
+    def aggregate(
+        self, pipeline: Objects, *, consistency: Level = None, timeout: Timeout = None
+    ) -> list[dict[str, Any]]:
         """Run a MongoDB-style aggregation pipeline and return its results.
 
         The entire pipeline is validated before any document is read. The stages see each document's
@@ -727,6 +765,7 @@ class Collection(MutableMapping[str, Any]):
             pipeline: A list of stages, such as `[{"$group": {"_id": "$city", "n": {"$sum": 1}}}]`.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The pipeline is invalid. The message identifies the invalid part.
@@ -745,6 +784,7 @@ class Collection(MutableMapping[str, Any]):
         offset: int = 0,
         *,
         pipeline: Objects | None = None,
+        timeout: Timeout = None,
     ) -> dict[str, Any]:
         """Run a query and report its plan and how much it read.
 
@@ -778,6 +818,7 @@ class Collection(MutableMapping[str, Any]):
             offset: The number of matching documents to skip.
             pipeline: An aggregation pipeline, instead of the other arguments. Only the stages that
                 are pushed down are run.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: An argument is invalid.
@@ -793,7 +834,9 @@ class Collection(MutableMapping[str, Any]):
         return self._explain(filter, sort, order, skipped, most)
 
     @intercepted
-    def search(self, text: str, fields: SearchFields = None, limit: int = 10) -> list[SearchHit]:
+    def search(
+        self, text: str, fields: SearchFields = None, limit: int = 10, *, timeout: Timeout = None
+    ) -> list[SearchHit]:
         """Run a full-text search and return the best matches first, ranked by BM25.
 
         Only fields that the schema declares with `fulltext=True` are searched. The search sees
@@ -805,6 +848,7 @@ class Collection(MutableMapping[str, Any]):
             fields: The fields to search: names, names with weights such as `"title^2"`, or a dict
                 of weights by name. None searches all full-text fields.
             limit: The maximum number of results.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The query is invalid.
@@ -844,6 +888,7 @@ class Collection(MutableMapping[str, Any]):
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> Document | None:
         """Atomically update the first matching document and return it.
 
@@ -865,6 +910,7 @@ class Collection(MutableMapping[str, Any]):
             array_filters: Filters that select the list elements for `$[name]` in the update's
                 paths.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             The document, or None if none matched and `upsert` is False.
@@ -894,6 +940,7 @@ class Collection(MutableMapping[str, Any]):
         *,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> Document | None:
         """Atomically delete the first matching document and return it.
 
@@ -905,6 +952,7 @@ class Collection(MutableMapping[str, Any]):
             sort: The sort order, as for `find`.
             fields: The fields to return, as for `find_one_and_update`.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             The deleted document, or None if none matched.
@@ -928,6 +976,7 @@ class Collection(MutableMapping[str, Any]):
         upsert: bool = False,
         array_filters: Objects | None = None,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> int:
         """Atomically update all matching documents.
 
@@ -946,6 +995,7 @@ class Collection(MutableMapping[str, Any]):
             array_filters: Filters that select the list elements for `$[name]` in the update's
                 paths.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             The number of documents updated, or 1 if one was inserted.
@@ -963,7 +1013,12 @@ class Collection(MutableMapping[str, Any]):
 
     @intercepted
     def delete_where(
-        self, filter: Filter, *, limit: int | None = None, consistency: Level = None
+        self,
+        filter: Filter,
+        *,
+        limit: int | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
     ) -> int:
         """Atomically delete all matching documents, and return their number.
 
@@ -974,6 +1029,7 @@ class Collection(MutableMapping[str, Any]):
                 documents.
             limit: The maximum number of documents to delete. None means no limit.
             consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: An argument is invalid.
@@ -987,7 +1043,7 @@ class Collection(MutableMapping[str, Any]):
     # --- columns ---
 
     @intercepted
-    def column(self, path: str, filter: Filter = None) -> Any:
+    def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:
         """Return one field of the matching documents as a NumPy array.
 
         Requires `numpy`.
@@ -996,6 +1052,7 @@ class Collection(MutableMapping[str, Any]):
             path: A field name or a dotted path. `_id` selects the ids.
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             An array of `int64`, `float64` (also for a mix of integers and floats), `bool`,
@@ -1008,7 +1065,9 @@ class Collection(MutableMapping[str, Any]):
         return columns.column(path, *self._columnar("column", filter, [path]))
 
     @intercepted
-    def to_arrow(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
+    def to_arrow(
+        self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
+    ) -> Any:
         """Return the matching documents as a `pyarrow.Table`, with their ids in the column `_id`.
 
         Requires `pyarrow`.
@@ -1018,6 +1077,7 @@ class Collection(MutableMapping[str, Any]):
                 includes all top-level fields.
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The values of a column have no common Arrow type.
@@ -1025,7 +1085,9 @@ class Collection(MutableMapping[str, Any]):
         return columns.to_arrow(fields, *self._columnar("to_arrow", filter, fields))
 
     @intercepted
-    def to_pandas(self, fields: Iterable[str] | None = None, filter: Filter = None) -> Any:
+    def to_pandas(
+        self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
+    ) -> Any:
         """Return the matching documents as a `pandas.DataFrame`.
 
         Requires `pandas` and `pyarrow`.
@@ -1034,6 +1096,7 @@ class Collection(MutableMapping[str, Any]):
             fields: The columns, as for `to_arrow`.
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             QueryError: The values of a column have no common Arrow type.
@@ -1042,10 +1105,13 @@ class Collection(MutableMapping[str, Any]):
         return self.to_arrow(fields, filter).to_pandas()
 
     @intercepted
-    def put_arrow(self, data: Any, id_field: str = ID, *, timezone: str | None = None) -> int:
+    def put_arrow(
+        self, data: Any, id_field: str = ID, *, timezone: str | None = None, timeout: Timeout = None
+    ) -> int:
         """Insert or replace one document for each row of a table.
 
-        The call is not atomic: rows are stored in batches of up to a few thousand.
+        The call is not atomic: rows are stored in batches of up to a few thousand. With `timeout`,
+        all rows are read into memory first, and the limit ends when the first batch is stored.
 
         Args:
             data: Any source of an Arrow stream, such as a PyArrow table, a Polars or pandas
@@ -1054,6 +1120,7 @@ class Collection(MutableMapping[str, Any]):
                 field, unless it is `_id`.
             timezone: The time zone for timestamp columns that have none: `"UTC"` or an offset such
                 as `"+02:00"`.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             The number of rows stored.
@@ -1134,7 +1201,7 @@ class Collection(MutableMapping[str, Any]):
             del documents[most:]
         total = None if has_more or (skipped and not documents) else skipped + len(documents)
         if project is not None:
-            documents = [self._project(each, project) for each in documents]
+            documents = [self._project(each, project) for each in checked(documents)]
         return QueryResult(documents, has_more, total, self, filter)
 
     _apply_operators = filtered_writes.apply_operators
@@ -1298,12 +1365,12 @@ class Collection(MutableMapping[str, Any]):
         """An engine's collection that has the matching documents, and the filter left to apply."""
         names = columns.names_needed(fields)
         if filter is None:
-            return columns.in_memory(self.name, self.scan(), names), None
+            return columns.in_memory(self.name, checked(self.scan()), names), None
         query = self._plain_filter(filter)
 
         def matches() -> ColumnsBase:
             with closing(self._stream(call, query, names=names)) as found:
-                return columns.in_memory(self.name, found, names)
+                return columns.in_memory(self.name, checked(found), names)
 
         return self._repeatable(matches), None
 

@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.filter import Filter
+from velocity._core.limits import Meter, checked
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID, names_id
@@ -24,9 +25,12 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
     Filter({field: None})  # raises QueryError if the path is too long for the core
     filter = collection._plain_filter(filter)
     found: dict[bytes, Any] = {}
-    for value in _values(collection, field, filter):
+    meter = Meter()
+    for value in checked(_values(collection, field, filter)):
         for item in value if isinstance(value, list) else (value,):
-            found.setdefault(order_key(item), item)
+            if (key := order_key(item)) not in found:
+                found[key] = item
+                meter.add((key, item))
     return [copied(found[key]) for key in sorted(found)]
 
 
@@ -49,7 +53,7 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
 def _each(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterator[Any]:
     parts = field.split(".")
     with closing(collection._stream("distinct", filter, names={parts[0]})) as documents:
-        for document in documents:
+        for document in checked(documents):
             for leaf in leaves({**document.fields, ID: document.id}, parts):
                 if leaf is not MISSING:
                     yield leaf

@@ -15,6 +15,7 @@ from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, simple_update_fields
 from velocity._core.errors import ConflictError, DuplicateKeyError, SchemaError, UniqueError
 from velocity._core.foreign import TimeToLive, plain
+from velocity._core.limits import check, checked
 from velocity.py.api.backend import Op
 from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
@@ -98,7 +99,7 @@ class FilteredWrite:
         self._attempts += 1
         try:
             # A generator, so that other threads can run between two documents.
-            results = apply(self._operation(each, suffix) for each in found)
+            results = apply(self._operation(each, suffix) for each in checked(found))
         except ConflictError:
             return None
         count = len(results) - results.count(0)
@@ -145,6 +146,7 @@ def claim(
     new: Document | None = None
     attempts = 0
     while True:
+        check()
         document = collection.find_one(filter, sort)
         if document is not None:
             written = update.apply(document, ttl)
@@ -165,6 +167,7 @@ def claim(
 def take(collection: Collection, filter: Filter, sort: Any) -> Document | None:
     """Collection.find_one_and_delete."""
     while (document := collection.find_one(filter, sort)) is not None:
+        check()
         if delete_if_unchanged(collection, document):
             break
     return document

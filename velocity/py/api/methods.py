@@ -9,12 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import Enum
 from functools import wraps
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
+from velocity._core.limits import Limits
+
 P = ParamSpec("P")
 T = TypeVar("T")
+
+Timeout = float | timedelta | None
 
 
 class Target(Enum):
@@ -54,6 +59,7 @@ class Method:
         traced: Whether it emits a span when tracing is enabled.
         is_property: Whether it is a property.
         internal: Whether it exists only in the protocol, and not as an attribute of the handles.
+        bounded: Whether it accepts `timeout`, and stops if its caller is gone.
     """
 
     target: Target
@@ -66,6 +72,7 @@ class Method:
     traced: bool = False
     is_property: bool = False
     internal: bool = False
+    bounded: bool = False
 
     def invoke(self, handle: object, /, *args: Any, **kwargs: Any) -> Any:
         """Call this method on a handle, or read this property, and return the result.
@@ -109,13 +116,13 @@ _TABLE = (
     Method(_COLLECTION, "get_many", "get_many", _READ, **_ONE_CALL),
     Method(_COLLECTION, "add", "add", _WRITE, traced=True),
     Method(_COLLECTION, "insert", "insert", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "insert_many", "insert_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "insert_many", "insert_many", _WRITE, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "put", "put", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "put_many", "put_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "put_many", "put_many", _WRITE, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "replace", "replace", _WRITE, **_ONE_CALL),
     Method(_COLLECTION, "update", "update", _WRITE, **_ONE_CALL),
     Method(_COLLECTION, "delete", "delete", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "delete_many", "delete_many", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "delete_many", "delete_many", _WRITE, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "compare_and_swap", "compare_and_swap", _WRITE, **_ATOMIC),
     # The mapping protocol
     Method(_COLLECTION, "__contains__", "__contains__", _READ),
@@ -130,29 +137,34 @@ _TABLE = (
     Method(_COLLECTION, "pop", "pop", _WRITE, **_ATOMIC),
     Method(_COLLECTION, "popitem", "popitem", _WRITE, **_ATOMIC),
     Method(_COLLECTION, "setdefault", "setdefault", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "clear", "clear", _WRITE, **_ONE_CALL),
+    Method(_COLLECTION, "clear", "clear", _WRITE, bounded=True, **_ONE_CALL),
     # Queries
     Method(_COLLECTION, "scan", "_begin_scan", _READ),
     Method(_COLLECTION, "scan_bounds", "_bounds", _READ, internal=True),
     Method(_COLLECTION, "scan_page", "_page", _READ, internal=True),
-    Method(_COLLECTION, "find", "find", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "find_one", "find_one", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "count", "count", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "distinct", "distinct", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "aggregate", "aggregate", _READ, **_ONE_CALL),  # see only_reads
-    Method(_COLLECTION, "explain", "explain", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "search", "search", _READ, **_ONE_CALL),
+    Method(_COLLECTION, "find", "find", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "find_one", "find_one", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "count", "count", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "distinct", "distinct", _READ, bounded=True, **_ONE_CALL),
+    # See only_reads.
+    Method(_COLLECTION, "aggregate", "aggregate", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "explain", "explain", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "search", "search", _READ, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "watch", "_changes", _READ),
     # Writes by filter
-    Method(_COLLECTION, "find_one_and_update", "find_one_and_update", _WRITE, **_ATOMIC),
-    Method(_COLLECTION, "find_one_and_delete", "find_one_and_delete", _WRITE, **_ATOMIC),
-    Method(_COLLECTION, "update_where", "update_where", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "delete_where", "delete_where", _WRITE, **_ONE_CALL),
+    Method(
+        _COLLECTION, "find_one_and_update", "find_one_and_update", _WRITE, bounded=True, **_ATOMIC
+    ),
+    Method(
+        _COLLECTION, "find_one_and_delete", "find_one_and_delete", _WRITE, bounded=True, **_ATOMIC
+    ),
+    Method(_COLLECTION, "update_where", "update_where", _WRITE, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "delete_where", "delete_where", _WRITE, bounded=True, **_ONE_CALL),
     # Columns
-    Method(_COLLECTION, "column", None, _READ, traced=True),
-    Method(_COLLECTION, "to_arrow", None, _READ, traced=True),
-    Method(_COLLECTION, "to_pandas", None, _READ, traced=True),
-    Method(_COLLECTION, "put_arrow", "put_arrow", _WRITE, traced=True),
+    Method(_COLLECTION, "column", None, _READ, traced=True, bounded=True),
+    Method(_COLLECTION, "to_arrow", None, _READ, traced=True, bounded=True),
+    Method(_COLLECTION, "to_pandas", None, _READ, traced=True, bounded=True),
+    Method(_COLLECTION, "put_arrow", "put_arrow", _WRITE, traced=True, bounded=True),
     # A collection's definition
     Method(_COLLECTION, "name", None, _READ, is_property=True),
     Method(_COLLECTION, "level", "level", _READ, is_property=True),
@@ -169,13 +181,13 @@ _TABLE = (
     Method(_DB, "create_collection", "_create_collection", _WRITE, changes_catalog=True),
     Method(_DB, "drop_collection", "drop_collection", _WRITE, changes_catalog=True),
     # Batches and transactions
-    Method(_DB, "batch", "batch", _WRITE, **_ONE_CALL),
-    Method(_DB, "transact", "transact", _WRITE, **_ATOMIC),
+    Method(_DB, "batch", "batch", _WRITE, bounded=True, **_ONE_CALL),
+    Method(_DB, "transact", "transact", _WRITE, bounded=True, **_ATOMIC),
     Method(_DB, "transaction", None, _WRITE, atomic=True),
     Method(_DB, "commit", "_apply", _WRITE, internal=True),
     Method(_COLLECTION, "validate", "_fitted", _READ, internal=True),
     Method(_COLLECTION, "load", "_load", _WRITE, internal=True),
-    Method(_DB, "query", "query", _READ),
+    Method(_DB, "query", "query", _READ, bounded=True),
     Method(_DB, "memoize", None, _WRITE),
     # Administration
     Method(_DB, "config", "_config", _READ, is_property=True),
@@ -229,7 +241,11 @@ class Call(NamedTuple):
 
 def intercepted(function: Callable[P, T]) -> Callable[P, T]:
     """Mark a method of the table whose calls go through the handle's `_intercept`, unless the
-    handle's `_intercepts` is false."""
+    handle's `_intercepts` is false.
+
+    The `timeout` of a bounded method becomes the limit of the running call (_core/limits.pyi).
+    Neither `_intercept` nor the method receives that argument.
+    """
     method = METHODS[function.__name__]
     run: Callable[..., T] = function
 
@@ -240,5 +256,14 @@ def intercepted(function: Callable[P, T]) -> Callable[P, T]:
             return result
         return run(handle, *args, **kwargs)
 
-    wrapper: Callable[..., T] = call
+    @wraps(function)
+    def bounded_call(handle: Any, /, *args: Any, timeout: Timeout = None, **kwargs: Any) -> T:
+        if timeout is not None:
+            return Limits(timeout).run(call, handle, *args, **kwargs)
+        if handle._intercepts:  # as in `call`, to save its frame
+            result: T = handle._intercept(method, function, args, kwargs)
+            return result
+        return run(handle, *args, **kwargs)
+
+    wrapper: Callable[..., T] = bounded_call if method.bounded else call
     return wrapper

@@ -36,6 +36,8 @@ def open(
     tracing: bool = False,
     slow_query: float | None = None,
     access: Sequence[Grant | Mapping[str, Any]] | None = None,
+    query_timeout: float | None = None,
+    query_memory: int | str | None = None,
     **unknown: NoReturn,
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
@@ -66,6 +68,8 @@ def open(
         tracing: Emit an OpenTelemetry span for each call.
         slow_query: Log queries that take at least this many seconds. See `slow_queries`.
         access: The roles of the clients of a server or a node. None allows them everything.
+        query_timeout: The default time limit of the queries of a server's clients, in seconds.
+        query_memory: The memory for each sort, group table or result of a client's query.
         **unknown: Not accepted. Any other keyword raises `ConfigError`.
 
     Returns:
@@ -84,27 +88,6 @@ def open(
         ...     db.create_collection("users").put("ada", {"age": 36})
         1
     """
-    config = Config(
-        data_dir,
-        storage_mode=storage_mode,
-        default_consistency=default_consistency,
-        cache_size=cache_size,
-        max_memory=max_memory,
-        evict=evict,
-        sync_writes=sync_writes,
-        flush_interval=flush_interval,
-        replication_factor=replication_factor,
-        quorum_size=quorum_size,
-        cluster=cluster,
-        create=create,
-        lock_timeout=lock_timeout,
-        read_only=read_only,
-        share=share,
-        timeout=timeout,
-        default=default,
-        tracing=tracing,
-        slow_query=slow_query,
-        access=access,
-        **unknown,
-    )
-    return VelocityDB(config)
+    settings = dict(locals())  # the arguments are those of Config
+    del settings["unknown"]
+    return VelocityDB(Config(**settings, **unknown))

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from velocity._core.errors import UnavailableError
+from velocity._core.limits import unlimited
 
 
 @contextmanager
@@ -23,9 +24,13 @@ def preparing() -> Iterator[None]:
 
 @contextmanager
 def finishing(progress: str) -> Iterator[None]:
-    """Enclose the steps after one that took effect. `progress` is a sentence that describes it."""
+    """Enclose the steps after one that took effect. `progress` is a sentence that describes it.
+
+    No timeout or cancellation interrupts them.
+    """
     try:
-        yield
+        with unlimited():
+            yield
     except UnavailableError as error:
         error.outcome, error.args = "unknown", (f"{error}. {progress}",)
         raise

@@ -9,7 +9,9 @@ from typing import Any, Generic, TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import TimeToLive, plain
+from velocity._core.limits import within
 from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Timeout
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.text_types import written
 
@@ -186,26 +188,40 @@ class TypedCollection(MutableMapping[str, T]):
         """
         return int(self._writer.replace(id, self._fields(value, id), ttl=ttl))
 
-    def insert_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+    def insert_many(
+        self,
+        pairs: Iterable[tuple[str, T]],
+        *,
+        ttl: TimeToLive | None = None,
+        timeout: Timeout = None,
+    ) -> int:
         """Insert several new documents atomically, and return their number.
 
         Args:
             pairs: `(id, instance)` pairs.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:
             DuplicateKeyError: One of the ids already exists. Nothing was written.
         """
-        return int(self._writer.insert_many(self._pairs(pairs), ttl=ttl))
+        return int(within(timeout, self._writer.insert_many, self._pairs(pairs), ttl=ttl))
 
-    def put_many(self, pairs: Iterable[tuple[str, T]], *, ttl: TimeToLive | None = None) -> int:
+    def put_many(
+        self,
+        pairs: Iterable[tuple[str, T]],
+        *,
+        ttl: TimeToLive | None = None,
+        timeout: Timeout = None,
+    ) -> int:
         """Insert or replace several documents atomically, and return their number.
 
         Args:
             pairs: `(id, instance)` pairs.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        return int(self._writer.put_many(self._pairs(pairs), ttl=ttl))
+        return int(within(timeout, self._writer.put_many, self._pairs(pairs), ttl=ttl))
 
     def update(  # type: ignore[override]
         self,
@@ -267,6 +283,8 @@ class TypedCollection(MutableMapping[str, T]):
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
+        *,
+        timeout: Timeout = None,
     ) -> TypedResult[T]:
         """Return the matching instances and their ids.
 
@@ -278,8 +296,9 @@ class TypedCollection(MutableMapping[str, T]):
             offset: The number of matching documents to skip.
             fields: The fields to read, as for `Collection.find`. Omitted fields need a default
                 value in the type.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        found = self.untyped.find(self._plain(filter), sort, limit, offset, fields)
+        found = within(timeout, self.untyped.find, self._plain(filter), sort, limit, offset, fields)
         documents = found.documents
         ids = [each.id for each in documents]
         return TypedResult([self._convert(each) for each in documents], ids, found.has_more)
@@ -290,6 +309,7 @@ class TypedCollection(MutableMapping[str, T]):
         sort: Sort = None,
         *,
         fields: Iterable[str] | None = None,
+        timeout: Timeout = None,
     ) -> T | None:
         """Return the first matching instance, or None if there is none.
 
@@ -299,9 +319,10 @@ class TypedCollection(MutableMapping[str, T]):
             sort: The sort order, as for `Collection.find`.
             fields: The fields to read, as for `Collection.find`. Omitted fields need a default
                 value in the type.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
         return self._convert_optional(
-            self.untyped.find_one(self._plain(filter), sort, fields=fields)
+            within(timeout, self.untyped.find_one, self._plain(filter), sort, fields=fields)
         )
 
     def find_one_and_delete(
@@ -310,6 +331,7 @@ class TypedCollection(MutableMapping[str, T]):
         sort: Sort = None,
         *,
         fields: Iterable[str] | None = None,
+        timeout: Timeout = None,
     ) -> T | None:
         """Atomically delete the first matching document and return it, or None.
 
@@ -319,8 +341,11 @@ class TypedCollection(MutableMapping[str, T]):
             sort: The sort order, as for `Collection.find`.
             fields: The fields to read, as for `Collection.find`. Omitted fields need a default
                 value in the type.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        found = self.untyped.find_one_and_delete(self._plain(filter), sort, fields=fields)
+        found = within(
+            timeout, self.untyped.find_one_and_delete, self._plain(filter), sort, fields=fields
+        )
         return self._convert_optional(found)
 
     def find_one_and_update(
@@ -334,6 +359,7 @@ class TypedCollection(MutableMapping[str, T]):
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
+        timeout: Timeout = None,
     ) -> T | None:
         """Atomically update the first matching document and return it, or None.
 
@@ -351,8 +377,11 @@ class TypedCollection(MutableMapping[str, T]):
             ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
             array_filters: Filters that select the list elements for `$[name]` in the update's
                 paths.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        found = self.untyped.find_one_and_update(
+        found = within(
+            timeout,
+            self.untyped.find_one_and_update,
             self._plain(filter),
             self._plain(update),
             sort,
@@ -364,14 +393,15 @@ class TypedCollection(MutableMapping[str, T]):
         )
         return self._convert_optional(found)
 
-    def count(self, filter: Mapping[str, Any] | None = None) -> int:
+    def count(self, filter: Mapping[str, Any] | None = None, *, timeout: Timeout = None) -> int:
         """Return the number of documents that match a filter.
 
         Args:
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        return self.untyped.count(self._plain(filter))
+        return within(timeout, self.untyped.count, self._plain(filter))
 
 
 class _TypedScan(Iterator[T]):

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import ColumnsBase, monitored_query
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.limits import remaining, unlimited
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
@@ -67,7 +68,10 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return self, filter
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
-        return load(self)
+        if remaining() is not None:  # the source is read within the limit, before any write
+            return super()._put_rows(load)
+        with unlimited():
+            return load(self)
 
 
 def direct(collection: Collection) -> DirectCollection:

@@ -16,6 +16,8 @@ from functools import partial
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.limits import check as check_limits
+from velocity._core.limits import is_limited
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
@@ -27,6 +29,7 @@ from velocity.py.client.connection import (
 )
 from velocity.py.client.failover import Failover
 from velocity.py.client.identity import ClusterCheck, ForeignServerError
+from velocity.py.client.limits import ask_cancellable
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
@@ -128,7 +131,9 @@ class Pool:
         start, failover = time.monotonic(), None
         end = None  # deadline for resending; the first attempt may take any time
         others = len(self.addresses) - 1 if reads else 0
+        ask = ask_cancellable if is_limited() else Connection.ask
         while True:
+            check_limits()
             connection = (dedicated and dedicated.take()) or self.take(end)
             try:
                 request = payload(connection.features) if callable(payload) else payload
@@ -136,7 +141,7 @@ class Pool:
                 (dedicated or self).keep(connection)
                 raise
             try:
-                reply = connection.ask(kind, request, reads)
+                reply = ask(connection, kind, request, reads)
             except UnavailableError:  # this server is unresponsive: try another
                 if not others:
                     raise

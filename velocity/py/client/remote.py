@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import ConfigError, NotFoundError, QueryError
+from velocity._core.errors import ConfigError, NotFoundError, QueryError, QueryTimeoutError
 from velocity._core.foreign import Default
+from velocity._core.limits import checked, remaining, timeout_error
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -19,6 +21,7 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
 from velocity.py.client.fast_path import Documents, result_of
+from velocity.py.client.limits import with_timeout
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.rpc import RpcBackend, RpcCollection
@@ -30,6 +33,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
+from velocity.py.wire.features import LIMITS, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
 
@@ -59,7 +63,10 @@ class RemoteBackend(RpcBackend):
 
     @property
     def config(self) -> Config:
-        settings = known_fields(Config, self.call("config"))
+        def payload(features: Features) -> bytes:
+            return self.message(METHODS["config"], None, [True] if LIMITS in features else [], {})
+
+        settings = known_fields(Config, result_of(self.pool.exchange(CALL, payload, True)))
         if "cluster" in settings:
             settings["cluster"] = known_fields(ClusterConfig, settings["cluster"])
         return Config(**settings)
@@ -81,7 +88,13 @@ class RemoteBackend(RpcBackend):
         line: DedicatedConnection | None = None,
     ) -> Any:
         """`line` holds the connection on which the server keeps a watch or a backup open."""
-        payload = self.message(method, collection, args, kwargs)
+        payload: bytes | Callable[[Features], bytes]
+        if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
+            args = [_replayable(each) for each in args]
+            kwargs = {name: _replayable(each) for name, each in kwargs.items()}
+            payload = with_timeout(partial(self.message, method, collection, args), kwargs)
+        else:
+            payload = self.message(method, collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
         operation = args[0] if method.name == "cluster" else None
         pinned = method.name == "read_backup" or operation == "leave"
@@ -89,7 +102,10 @@ class RemoteBackend(RpcBackend):
             reply = self.pool.exchange(CALL, payload, reads or operation in QUERIES, line, pinned)
         finally:
             self.writes.count += not reads
-        result = result_of(reply)
+        try:
+            result = result_of(reply)
+        except QueryTimeoutError as error:  # the server knows only the time that was left
+            raise (timeout_error() if has_deadline else error) from None
         if operation == "leader" and result is None and len(self.pool.addresses) > 1:
             self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
@@ -207,6 +223,10 @@ class RemoteAdmin(Admin):
 
     def cluster(self) -> Cluster:
         return Cluster(lambda *args: self._backend.call("cluster", None, *args))
+
+
+def _replayable(argument: Any) -> Any:
+    return list(checked(argument)) if isinstance(argument, Iterator) else argument
 
 
 def _server_address(text: str) -> Address:

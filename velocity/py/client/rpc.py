@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Any, Protocol
 from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, QueryResult, make_documents, records_of
 from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
+from velocity._core.limits import remaining
 from velocity.py.api.backend import Backend, DocumentScan, Op
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
 from velocity.py.api.handles import CollectionHandle
-from velocity.py.api.methods import METHODS, Call, Method, Target
+from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
 from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
 from velocity.py.records.enums import Consistency
@@ -172,6 +173,8 @@ class RpcCollection(CollectionHandle):
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> Any:
+        if method.bounded and remaining() is not None:  # the fast path carries no timeout
+            return super()._intercept(method, function, args, kwargs)
         if not kwargs and method.name in UNCHANGED:
             return self._documents.ask(method.name, args, kwargs)
         if (fast := fast_arguments(method.name, args, kwargs)) is not None:
@@ -208,8 +211,11 @@ class RpcCollection(CollectionHandle):
         fields: Iterable[str] | None = None,
         *,
         consistency: Level = None,
+        timeout: Timeout = None,
     ) -> QueryResult:
-        found = super().find(filter, sort, limit, offset, fields, consistency=consistency)
+        found = super().find(
+            filter, sort, limit, offset, fields, consistency=consistency, timeout=timeout
+        )
         if found.has_more:  # `total` is counted on first use, by another call
             found = stale(found.staleness, QueryResult(found.documents, True, None, self, filter))
         return found

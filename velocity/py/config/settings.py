@@ -115,11 +115,18 @@ def _cache_size(value: object) -> float:
     return _number("cache_size", value, MEGABYTES_MAX, allowed)
 
 
-def _max_memory(value: object) -> int:
-    """Return the memory limit in bytes."""
+def _memory_limit(name: str, value: object) -> int | None:
+    """Return a memory limit in bytes."""
+    if value is None:
+        return None
     size = size_of(value) if isinstance(value, str) else None
     allowed = "a positive 64-bit integer (bytes), a string such as '2GiB', or None"
-    return _integer("max_memory", value if size is None else size, sys.maxsize, allowed)
+    return _integer(name, value if size is None else size, sys.maxsize, allowed)
+
+
+def _query_timeout(value: object) -> float | None:
+    allowed = "a positive number of seconds, or None"
+    return None if value is None else _number("query_timeout", value, math.inf, allowed)
 
 
 def flag_setting(name: str, value: object) -> bool:
@@ -233,6 +240,11 @@ class Config:
             grant `admin` to the certificates of its nodes. Processes that open the data directory
             are not restricted, including those with `share=True`. Default: `None`, so every client
             may do everything.
+        query_timeout: Time limit in seconds for the queries, pipelines and writes by filter of a
+            server's clients, unless a call has its own `timeout`. Default: `None`, no limit.
+        query_memory: Memory that each sort, group table or result of a client's query may use on
+            a server, in bytes or as a size string. Default: `None`, half of the machine's memory
+            but at least 4 GiB.
         **unknown: Any other keyword raises `ConfigError`.
 
     Raises:
@@ -260,6 +272,8 @@ class Config:
     tracing: bool
     slow_query: float | None
     access: tuple[Grant, ...] | None
+    query_timeout: float | None
+    query_memory: int | None
 
     def __init__(
         self,
@@ -285,6 +299,8 @@ class Config:
         tracing: bool = False,
         slow_query: float | None = None,
         access: Sequence[Grant | Mapping[str, Any]] | None = None,
+        query_timeout: float | None = None,
+        query_memory: int | str | None = None,
         **unknown: NoReturn,
     ) -> None:
         if unknown:
@@ -312,7 +328,7 @@ class Config:
             "storage_mode": mode,
             "default_consistency": consistency_setting("default_consistency", default_consistency),
             "cache_size": _cache_size(cache_size),
-            "max_memory": None if max_memory is None else _max_memory(max_memory),
+            "max_memory": _memory_limit("max_memory", max_memory),
             "evict": flag_setting("evict", evict),
             "sync_writes": flag_setting("sync_writes", sync_writes),
             "flush_interval": _number(
@@ -333,12 +349,12 @@ class Config:
             "tracing": flag_setting("tracing", tracing),
             "slow_query": None if slow_query is None else seconds_setting("slow_query", slow_query),
             "access": None if access is None else access_setting(access),
+            "query_timeout": _query_timeout(query_timeout),
+            "query_memory": _memory_limit("query_memory", query_memory),
         }
         for name, value in settings.items():
             object.__setattr__(self, name, value)
         self._check_combinations()
-        if self.access is not None and self.cluster is not None:
-            _check_node_grants(self.access, self.cluster)
 
     def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""
@@ -375,6 +391,8 @@ class Config:
             )
         if self.evict and self.max_memory is None:
             raise ConfigError("evict=True requires max_memory, such as max_memory='64MB'")
+        if self.access is not None and self.cluster is not None:
+            _check_node_grants(self.access, self.cluster)
 
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:

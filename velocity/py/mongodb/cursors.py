@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Generator, Iterable
 from itertools import islice
 from typing import Any
@@ -29,11 +28,11 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
     Closing the generator closes the cursor on the server.
     """
     with snapshots.reading(source, paths) as (documents, options):
-        with source.call(math.inf):
+        with source.query():
             cursor = start(documents, options)
         try:
             while cursor.alive:
-                with source.call(math.inf):
+                with source.query():
                     some = list(islice(cursor, _AT_ONCE))
                 yield from some
         finally:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Iterator
 from typing import Any
 
@@ -83,7 +82,7 @@ def _explained(query: Query) -> Stored:
     command["allowDiskUse"] = True
     if query.limit is not None:  # our engine may have stopped the cursor
         command["limit"] = request.limit or query.received + 1
-    with source.call(math.inf):
+    with source.query():
         return source.connection.database.command("explain", command, verbosity="executionStats")
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
-import math
 import time
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Mapping, Set
@@ -17,7 +15,7 @@ from velocity.py.backends.storage.primitives import Record
 from velocity.py.backends.storage.stage import check_sort
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
-from velocity.py.language.expressions.sort import sort_key
+from velocity.py.language.expressions.sort import sort_key, sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb import snapshots
 from velocity.py.mongodb.cursors import BATCH, results
@@ -103,7 +101,7 @@ class Query:
             return sum(1 for _ in self._matches(Request()))
         source = self.source
         reading = snapshots.reading(source, self.translation.query)
-        with reading as (documents, options), source.call(math.inf):
+        with reading as (documents, options), source.query():
             return documents.count_documents(self.stored_filter, source.session, **options)
 
     def find(self) -> list[Record]:
@@ -149,7 +147,7 @@ class Query:
         if any(has_position(path) for path, _ in self.order):
             return False
         source, query = self.source, {"$and": [self.stored_filter, sorted_differently(self.order)]}
-        with snapshots.reading(source, query) as (documents, options), source.call(math.inf):
+        with snapshots.reading(source, query) as (documents, options), source.query():
             return documents.find_one(query, {ID: 1}, session=source.session, **options) is None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
@@ -184,10 +182,7 @@ class Query:
     def _sorted_here(self, records: Iterable[Record], order: Sort) -> list[Record]:
         self.sorts = True
         key = partial(_key, order=order)
-        if self.limit is None:
-            first = sorted(records, key=key)
-        else:
-            first = heapq.nsmallest(self.skip + self.limit, records, key=key)
+        first = sorted_first(records, key, None if self.limit is None else self.skip + self.limit)
         found: dict[str, Record] = {}
         for record in first[self.skip :]:
             found.setdefault(record.id, record)

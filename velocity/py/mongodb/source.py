@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, NamedTuple
 
 from pymongo.client_session import ClientSession
 
+from velocity._core.errors import UnavailableError
+from velocity._core.limits import check, remaining, timeout_error
 from velocity.py.backends.storage.primitives import Record
 from velocity.py.mongodb.catalog import Catalog, Use
 from velocity.py.mongodb.connection import Connection, StoredCollection
@@ -42,6 +45,24 @@ class Source(NamedTuple):
             seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
         return self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
 
+    def query(self) -> AbstractContextManager[object]:
+        """Like `call`, for a query. The driver sends the time that is left as maxTimeMS."""
+        check()
+        seconds = remaining()
+        if seconds is None or self.session is not None:
+            return self.call(math.inf)
+        return self._timed_query(seconds)
+
+    @contextmanager
+    def _timed_query(self, seconds: float) -> Iterator[None]:
+        try:
+            with self.call(seconds):
+                yield
+        except UnavailableError as error:
+            if getattr(error.__cause__, "timeout", False):
+                raise timeout_error() from error.__cause__
+            raise
+
     def read(self, ids: Sequence[str]) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""
         if len(ids) == 1:
@@ -68,7 +89,7 @@ class Source(NamedTuple):
     def page(self, low: bytes, high: bytes | None, reverse: bool, limit: int) -> list[Record]:
         """Return the first live records of an id range, as many as fit in one reply."""
         query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
-        with self.call(math.inf):
+        with self.query():
             order = [("_id", -1 if reverse else 1)]
             found = self.documents.find(  # a negative limit ends the cursor after one batch
                 query, sort=order, limit=-limit, batch_size=limit, session=self.session
@@ -77,5 +98,5 @@ class Source(NamedTuple):
 
     def count(self, now: int) -> int:
         """Return the number of records that are live at a time."""
-        with self.call(math.inf):
+        with self.query():
             return self.documents.count_documents(unexpired(now), session=self.session)

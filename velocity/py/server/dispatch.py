@@ -29,6 +29,7 @@ class WireCall(NamedTuple):
     collection: Any
     args: list[Any]
     kwargs: dict[str, Any]
+    timeout: Any = None  # of a bounded method; it is not in `kwargs`
 
 
 Execute = Callable[[VelocityDB, WireCall, Session], Any]
@@ -48,12 +49,13 @@ def parse(message: dict[str, Any]) -> WireCall:
             f"the server does not support the method {name[:80]!r}. Upgrade the server if it is "
             "older than the client"
         )
-    return WireCall(method, collection, args, kwargs)
+    timeout = kwargs.pop("timeout", None) if method.bounded else None
+    return WireCall(method, collection, args, kwargs, timeout)
 
 
 def execute(db: VelocityDB, call: WireCall, session: Session) -> Any:
     """Return the result of a call."""
-    method, collection, args, kwargs = call
+    method, collection, args, kwargs, _ = call
     handle = db if collection is None else handle_of(db, *collection)
     if handler := HANDLERS.get(method.name):
         return handler(handle, session, *args, **kwargs)

@@ -20,6 +20,7 @@ from velocity.py.server.dispatch import (
     parse,
     reply_of,
 )
+from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
 from velocity.py.server.session import Session
@@ -31,8 +32,10 @@ class Guard:
     """Answers the requests of one connection. Thread-safe."""
 
     def __init__(
-        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute
+        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute, peer: int = -1
     ) -> None:
+        """For `peer`, see RunningQueries."""
+        self.queries = RunningQueries(db.config, peer)
         self._db, self._permissions, self._execute = db, permissions, execute
         self._is_admin = permissions.allows(Role.ADMIN)
         self._default = db._backend.default
@@ -53,8 +56,7 @@ class Guard:
 
     def answer(self, payload: bytes, session: Session) -> tuple[int, bytes]:
         """Execute a CALL frame. Return the reply's kind and payload; never raise."""
-        run = self._execute if self._is_admin else self._execute_restricted
-        return answer(self._db, payload, session, run)
+        return answer(self._db, payload, session, self._execute_limited)
 
     def answer_documents(
         self, handler: FastPathHandler, kind: int, payload: bytes
@@ -70,6 +72,12 @@ class Guard:
     def _authorize(self, call: WireCall) -> None:
         for role, collection in requirements(call, self._default):
             self._permissions.require(call.method.name, role, collection)
+
+    def _execute_limited(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
+        run = self._execute if self._is_admin else self._execute_restricted
+        if call.method.bounded:
+            return self.queries.run(call, run, db, call, session)
+        return run(db, call, session)
 
     def _execute_restricted(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         self._authorize(call)

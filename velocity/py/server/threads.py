@@ -25,6 +25,7 @@ from velocity.py.server.connection import ClientConnection
 from velocity.py.server.deadline import serve_client
 from velocity.py.server.dispatch import Execute, execute
 from velocity.py.server.guard import Guard
+from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import authenticate
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
@@ -100,7 +101,7 @@ class ThreadServer:
         self._pid = os.getpid()
         self._connections: dict[socket.socket, threading.Thread] = {}
         self._multiplexed: dict[ClientConnection, threading.Thread] = {}
-        self._clients: set[ClientConnection] = set()  # excludes peers
+        self._clients: dict[ClientConnection, RunningQueries] = {}  # excludes peers
         self._peer_threads: set[threading.Thread] = set()  # the threads of peer connections
         self._lock = threading.Lock()  # guards the connections
         self._closed = False
@@ -114,7 +115,7 @@ class ThreadServer:
         return len(self._clients)
 
     def close(self) -> None:
-        """Finish running calls and close all connections. Peer connections close last, because the
+        """Finish or stop running calls, and close all connections. Peers are last, because the
         calls need them. Idempotent, and without effect in a forked child.
         """
         if self._pid != os.getpid():
@@ -122,9 +123,10 @@ class ThreadServer:
         self._closed = True
         self._acceptor.stop()
         with self._lock:
-            multiplexed = list(self._multiplexed)
+            multiplexed, queries = list(self._multiplexed), list(self._clients.values())
         for channel in multiplexed:
             channel.send_notice(ERROR, STOP_NOTICE)
+        RunningQueries.stop_all(queries)
         self._end(socket.SHUT_RD)
         with self._lock:
             threads = {self._acceptor.thread, *self._connections.values()} - self._peer_threads
@@ -170,7 +172,7 @@ class ThreadServer:
                 finally:
                     with self._lock:
                         self._multiplexed.pop(channel, None)
-                        self._clients.discard(channel)
+                        self._clients.pop(channel, None)
                     if self._closed and channel.handshake_done and channel.wait_for_deferred(GRACE):
                         channel.send(0, ERROR, STOP_NOTICE)
         except (EOFError, ConnectionError):
@@ -232,10 +234,11 @@ class ThreadServer:
         """Answer a client's HELLO, or raise the error to send instead."""
         options = check_hello(hello)
         permissions = authenticate(self._db.config, options.get("token"), channel.peer_names())
+        guard = Guard(self._db, permissions, self._execute, channel.socket.fileno())
         with self._lock:
             if len(self._clients) >= (limit := clients_max()):
                 raise _TooManyClients(f"the server has reached its limit of {limit:,} connections")
-            self._clients.add(channel)
+            self._clients[channel] = guard.queries
         channel.timeout = serve_client(options.get("timeout"))
         gathers = self._batcher is not None
         about = welcome(
@@ -243,7 +246,7 @@ class ThreadServer:
         )
         channel.send(request, WELCOME, about)
         channel.handshake_done = True
-        return Guard(self._db, permissions, self._execute)
+        return guard
 
     def _handle_call(
         self,

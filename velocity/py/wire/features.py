@@ -13,9 +13,10 @@ from typing import Any
 Features = frozenset[str]
 
 EDITS = "edits"  # an APPLY may contain edit programs
+LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 
 # The features that every server of this release offers.
-OFFERED: tuple[str, ...] = (EDITS,)
+OFFERED: tuple[str, ...] = (EDITS, LIMITS)
 
 
 def features_of(about: Mapping[str, Any]) -> Features:

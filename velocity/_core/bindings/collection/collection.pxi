@@ -441,6 +441,7 @@ cdef class CollectionBase:
         """
         cdef Filter compiled = filter if isinstance(filter, Filter) else self._filter(filter)
         cdef vel_scan s
+        cdef uint64_t held = 0
         cdef vel_error error
         cdef vel_status status
         self._check()
@@ -458,12 +459,15 @@ cdef class CollectionBase:
                     raise_status(self.e, status, &error)
                 compiled.scan_decide(&s)
                 if documents is not None:
+                    held += s.found.size
+                    check_held(held + s.count * DOCUMENT_SIZE)
                     document_new_many(self._hold(), self.c.names, &s.found, documents)
                 elif order != NULL:
                     status = sort_records(order, &s.found, &error)
                     if status:
                         raise_status(self.e, status, &error)
                 PyErr_CheckSignals()
+                check_limits()
             if examined != NULL:
                 examined[0] = s.examined
             return s.count
@@ -613,12 +617,16 @@ cdef class CollectionBase:
         elif not self._write(id, WRITE_DELETE, REQUIRE_NONE, 0, None, None, None):
             raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
 
-    def insert_many(self, pairs, *, ttl=None, consistency=None):
+    def insert_many(self, pairs, *, ttl=None, consistency=None, timeout=None):
+        if timeout is not None:
+            return within(timeout, self.insert_many, pairs, ttl=ttl, consistency=consistency)
         if has_moved(self):
             return self._moved.insert_many(pairs, ttl=ttl, consistency=consistency)
         return self._many(pairs, "insert", REQUIRE_ABSENT, ttl, consistency)
 
-    def put_many(self, pairs, *, ttl=None, consistency=None):
+    def put_many(self, pairs, *, ttl=None, consistency=None, timeout=None):
+        if timeout is not None:
+            return within(timeout, self.put_many, pairs, ttl=ttl, consistency=consistency)
         if has_moved(self):
             return self._moved.put_many(pairs, ttl=ttl, consistency=consistency)
         return self._many(pairs, "put", REQUIRE_NONE, ttl, consistency)
@@ -627,6 +635,7 @@ cdef class CollectionBase:
     cdef object _many(self, object pairs, str verb, int require, object ttl, object consistency):
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
         cdef bint in_item = False  # whether an error concerns an item, not the iterable
+        cdef bint limited = limits_current() != NULL
         if consistency is not None:
             self._check_level(consistency, True)
         self._check()
@@ -641,14 +650,18 @@ cdef class CollectionBase:
                     id, fields = as_pair(pair)
                 batch.add(self, id, WRITE_PUT, require, fields, ttl)
                 in_item = False
+                if limited:
+                    check_limits()
         except SchemaError as error:
             if in_item:
                 error.args = (f"item {batch.writes.size // sizeof(vel_write)}: {error}",)
             raise
         return batch.run()
 
-    def delete_many(self, ids, *, consistency=None):
+    def delete_many(self, ids, *, consistency=None, timeout=None):
         cdef _Batch batch
+        if timeout is not None:
+            return within(timeout, self.delete_many, ids, consistency=consistency)
         if has_moved(self):
             return self._moved.delete_many(ids, consistency=consistency)
         batch = _Batch.__new__(_Batch, self._engine)
@@ -656,7 +669,7 @@ cdef class CollectionBase:
             self._check_level(consistency, True)
         ids = each(ids, "delete", "ids")
         self._check()
-        for id in ids:
+        for id in checked(ids):
             batch.add(self, id, WRITE_DELETE, REQUIRE_NONE, None, None)
         return sum(batch.commit())
 

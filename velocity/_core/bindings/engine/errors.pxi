@@ -1,8 +1,11 @@
 # Conversion of the core's statuses to exceptions. Included by engine.pyx.
 
 from velocity._core.limits cimport (
-    VEL_E_STOPPED, check_held, check_limits, limits_attach, raise_stopped,
+    VEL_E_STOPPED, check_held, check_limits, limits_attach, limits_current, raise_stopped,
 )
+from velocity._core.limits import checked, within
+
+DEF DOCUMENT_SIZE = 128  # bytes that a Document in a result needs in addition to its record
 
 limits_attach()
 

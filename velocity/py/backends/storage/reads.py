@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,13 +12,14 @@ from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import SchemaError
 from velocity._core.filter import Filter
+from velocity._core.limits import check, checked
 from velocity.py.api.collection import Collection
 from velocity.py.backends.paged_scan import PAGE_FIRST, PAGE_MAX, PagedScan
 from velocity.py.backends.storage.primitives import Record, Storage
 from velocity.py.backends.storage.stage import check_sort
 from velocity.py.embedded.planner.id_lookup import plan_by_id
 from velocity.py.language.arguments import Sort
-from velocity.py.language.expressions.sort import sort_key
+from velocity.py.language.expressions.sort import sort_key, sorted_first
 from velocity.py.language.id_field import ID, names_id
 
 if TYPE_CHECKING:
@@ -50,6 +50,7 @@ def pages(
     """Yield the live records of a range. No page is empty, and the first has at most `size`."""
     backend.check_open()
     while page := backend.scan_records(collection._number, low, high, reverse, size):
+        check()
         if records := live(page):
             yield records
         last = page[-1].id.encode()
@@ -111,7 +112,7 @@ def find(
         def key(record: Record) -> bytes:
             return sort_key({**record.fields, ID: record.id}, order)
 
-        found = sorted(found, key=key) if stop is None else heapq.nsmallest(stop, found, key=key)
+        found = sorted_first(found, key, stop)
     documents = make_documents(islice(found, min(skip, sys.maxsize), stop))
     if not documents:
         backend.entry_of(collection)
@@ -153,7 +154,7 @@ def _matches(
     now = time.time_ns()
     found = (
         each
-        for each in records
+        for each in checked(records)
         if each.is_live(now)
         and (not filter or matches(each.fields if plan is None else {**each.fields, ID: each.id}))
     )

@@ -47,6 +47,7 @@ def add_server_options(parser: Parser) -> None:
         type=_seconds,
         help=f"log queries at least this slow (default: from --config, else {SLOW_QUERY})",
     )
+    _add_query_limits(parser)
     add_json(parser, "output the ready message as one JSON object")
     tls = parser.add_argument_group("TLS")
     add_tls(
@@ -71,6 +72,22 @@ def add_server_options(parser: Parser) -> None:
     add_node(parser)
 
 
+def _add_query_limits(parser: Parser) -> None:
+    parser.add_argument(
+        "--query-timeout",
+        metavar="SECONDS",
+        type=_seconds,
+        help="stop queries without a timeout of their own after this time "
+        "(default: from --config, else no limit)",
+    )
+    parser.add_argument(
+        "--query-memory",
+        metavar="SIZE",
+        help="limit each sort, group and result of a query to this size, such as 512MB "
+        "(default: from --config, else half of the memory, at least 4GiB)",
+    )
+
+
 def _seconds(text: str) -> float:
     with suppress(ValueError):
         if 0 <= (seconds := float(text)) < math.inf:
@@ -80,6 +97,10 @@ def _seconds(text: str) -> float:
 
 def server_config(options: argparse.Namespace, settings: Settings) -> Config:
     settings.add_flag("slow_query", options.slow_query, "--slow-query")
+    settings.add_flag("query_timeout", options.query_timeout, "--query-timeout")
+    memory = options.query_memory
+    in_bytes = memory is not None and memory.isascii() and memory.isdigit()
+    settings.add_flag("query_memory", int(memory) if in_bytes else memory, "--query-memory")
     apply_node_flags(options, server_tls(options), settings)
     return settings.config(storage_mode=_default_mode(settings), slow_query=SLOW_QUERY)
 

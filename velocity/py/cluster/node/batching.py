@@ -53,6 +53,8 @@ class RequestBatcher:
             method, args, (name, number) = call["method"], call["args"], call["collection"]
             if type(args) is not list or type(call.get("kwargs", call)) is not dict:
                 return False
+            if "timeout" in call.get("kwargs", ()):  # the log must not carry it
+                return False
             if method == "get" and len(args) == 1 and "kwargs" not in call:
                 return self._begin_read(name, number, args[0], connection, request)
             if method not in WRITES or self._find(name, number) is None:

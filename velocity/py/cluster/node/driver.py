@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+from velocity._core.limits import is_limited, unlimited
 from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
 
@@ -114,6 +115,10 @@ class Driver(ABC):
                 self._driver_wakeup.end()
 
     def _step(self, full_tick: bool) -> None:
+        if is_limited():  # the limits of this thread's own call must not affect the log
+            with unlimited():
+                self._step(full_tick)
+            return
         self._work_pending = False
         if self._stopped is not None:
             return

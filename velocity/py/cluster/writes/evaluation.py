@@ -16,7 +16,7 @@ from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.handles import CollectionHandle
-from velocity.py.api.methods import METHODS, Call, Method
+from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.client.rpc import RpcBackend
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
@@ -224,7 +224,12 @@ class EvaluatedCollection(CollectionHandle):
         return super()._update_where(filter, update, limit, upsert)
 
     def delete_where(
-        self, filter: Filter, *, limit: int | None = None, consistency: Level = None
+        self,
+        filter: Filter,
+        *,
+        limit: int | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
     ) -> int:
         self._backend.guards_searches = True
-        return super().delete_where(filter, limit=limit, consistency=consistency)
+        return super().delete_where(filter, limit=limit, consistency=consistency, timeout=timeout)

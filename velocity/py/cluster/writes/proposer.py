@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.codec import sized_join
 from velocity._core.errors import ConfigError, UnavailableError
+from velocity._core.limits import check
 from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
@@ -69,6 +70,7 @@ class Proposer:
 
         `written` names the collections that the call changes. The call passes a pause of `holder`.
         """
+        check()  # once it is proposed, the call's limits cannot stop it
         timeout, size = self.timeout, self.config.quorum_size
         end = steady_clock() + timeout
         waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from typing import Any
 
+from velocity._core.limits import check, held
 from velocity._core.suggestions import did_you_mean
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.expressions.date_units import checked_unit, shifted
@@ -89,7 +90,7 @@ class _Densify:
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         parts: dict[bytes, list[tuple[Any, Fields]]] = {}
         rest: list[Fields] = []
-        for document in documents:
+        for document in held(documents):
             value = value_at(document, self._path)
             if is_nullish(value):
                 rest.append(document)
@@ -124,6 +125,7 @@ class _Densify:
                 common = with_value(common, path, value)
         number, at = 0, 0
         while True:
+            check()
             expected = self._steps.at(start, number)
             while at < len(part) and part[at][0] <= expected:
                 yield part[at][1], False

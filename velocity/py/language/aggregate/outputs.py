@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError
+from velocity._core.limits import check, checked, held, unlimited
 from velocity._core.suggestions import did_you_mean
 from velocity.py.language.aggregate.lookup import other_collection
 from velocity.py.language.aggregate.registry import (
@@ -74,20 +75,22 @@ def _out(context: Context, spec: Any) -> Stage:
 
     def out(documents: Iterable[Fields]) -> list[Fields]:
         contents: dict[str, Fields] = {}
-        for id, fields in map(_split, documents):
+        for id, fields in map(_split, held(documents)):
             if id in contents:
                 context.fail(
                     f"two documents have the id {id!r}. Remove _id with $unset to generate new ids"
                 )
             contents[id] = fields
         collection = database.existing(name)
-        if collection is None:
-            collection = database.create(name, contents)
-        obsolete = [id for id in collection if id not in contents]
-        collection._backend.apply(
-            [("delete", collection, id, None, None, None) for id in obsolete]
-            + [("put", collection, id, fields, None, None) for id, fields in contents.items()]
-        )
+        check()
+        with unlimited():  # a timeout must not leave an empty collection
+            if collection is None:
+                collection = database.create(name, contents)
+            obsolete = [id for id in collection if id not in contents]
+            collection._backend.apply(
+                [("delete", collection, id, None, None, None) for id in obsolete]
+                + [("put", collection, id, fields, None, None) for id, fields in contents.items()]
+            )
         return []
 
     return out
@@ -169,21 +172,22 @@ class Merge:
             )
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
-        database, found = self._context.database, list(documents)
+        database, found = self._context.database, list(held(documents))
         assert database is not None
         while True:
             collection = database.existing(self._name)
             written, stored = self._merged(collection, found)
-            if collection is None:
-                collection = database.create(self._name, written)
-            try:
-                collection._backend.apply(
-                    _operation(collection, id, fields, stored.get(id))
-                    for id, fields in written.items()
-                )
-                return []
-            except ConflictError:  # a concurrent write: retry
-                continue
+            with unlimited():  # a timeout must not leave an empty collection
+                if collection is None:
+                    collection = database.create(self._name, written)
+                try:
+                    collection._backend.apply(
+                        _operation(collection, id, fields, stored.get(id))
+                        for id, fields in written.items()
+                    )
+                    return []
+                except ConflictError:  # a concurrent write: retry
+                    continue
 
     def _merged(
         self, collection: Target | None, documents: list[Fields]
@@ -192,7 +196,7 @@ class Merge:
         ids: dict[bytes, str] = {}  # target id by the key of the `on` fields
         stored: dict[str, Document] = {}
         written: dict[str, Fields] = {}
-        for document in documents:
+        for document in checked(documents):
             id, new = _split(document)
             key, filter = self._target_filter(document)
             if key not in ids:

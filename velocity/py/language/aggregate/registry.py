@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
 
+from velocity._core.limits import checked
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, fail
@@ -155,5 +156,5 @@ def _check_position(context: Context, name: str, position: int, count: int) -> N
 
 def run_stages(stages: Iterable[Stage], documents: Iterable[Fields]) -> Iterable[Fields]:
     for each in stages:
-        documents = each(documents)
+        documents = each(checked(documents))
     return documents

@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
+from velocity._core.limits import held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
@@ -130,7 +131,7 @@ def _sample(context: Context, spec: Any) -> Stage:
     size = checked_count(context.at("size"), context.compiler.parts(spec, ("size",))["size"], 1)
 
     def sample(documents: Iterable[Fields]) -> list[Fields]:
-        found = list(documents)
+        found = list(held(documents))
         return random.sample(found, min(size, len(found)))
 
     return sample

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from velocity._core.limits import Meter, checked, held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.aggregate.window_bounds import Bounds, checked_output, read_window
 from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS, OfPartition, Partition
@@ -38,14 +39,14 @@ class _Partitions:
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Partition]:
         parts: dict[bytes, list[Fields]] = {}
-        for document in documents:
+        for document in held(documents):
             value = None if self._key is None else self._key(document, self._scope)
             parts.setdefault(value_key(None if value is MISSING else value), []).append(document)
         for _, part in sorted(parts.items()):
             if self._order is None:
                 yield Partition(part, (), [b""] * len(part))
                 continue
-            pairs = [(self._order.key(document), document) for document in part]
+            pairs = [(self._order.key(document), document) for document in checked(part)]
             pairs.sort(key=lambda pair: pair[0])
             ordered = [document for _, document in pairs]
             values = [value_at(each, self._path) for each in ordered] if self._path else ()
@@ -99,7 +100,8 @@ def _output(context: Context, spec: Any, sorted_by: int) -> OfPartition:
             return made  # type: ignore[no-any-return]
         bounds = read_window(context.at("window"), spec.get("window"), sorted_by)
         return lambda partition: [
-            made(partition, start, end) for start, end in bounds(partition.values or partition.keys)
+            made(partition, start, end)
+            for start, end in checked(bounds(partition.values or partition.keys))
         ]
     if name not in ACCUMULATORS:
         context.fail(unknown_name("window operator", name, [*ACCUMULATORS, *WINDOW_FUNCTIONS]))
@@ -114,11 +116,11 @@ def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) ->
 
     def compute(partition: Partition) -> list[Any]:
         scope: Scope = context.scope
-        values = [accumulated.expression(each, scope) for each in partition.documents]
+        values = [accumulated.expression(each, scope) for each in checked(partition.documents)]
         results: list[Any] = []
-        before = (0, 0)
+        before, meter = (0, 0), Meter()
         state = accumulated.start({}, scope)
-        for start, end in bounds(partition.values or partition.keys):
+        for start, end in checked(bounds(partition.values or partition.keys)):
             if results and (start, end) == before:
                 results.append(results[-1])
                 continue
@@ -128,6 +130,7 @@ def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) ->
                 state.add(value)
             before = start, end
             result = state.result()
+            meter.add(result)
             results.append(result.copy() if isinstance(result, (list, dict)) else result)
         return results
 
@@ -184,4 +187,4 @@ def _filling(context: Context, path: str, spec: Any, partitions: _Partitions) ->
         known = old(document, scope)
         return new(document, scope) if is_nullish(known) else known
 
-    return lambda partition: [value(each) for each in partition.documents]
+    return lambda partition: [value(each) for each in checked(partition.documents)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.limits import check, checked, hold
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.expressions.values import (
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 RANGE_MAX = 10_000_000  # maximum length of the result of $range
+REFERENCE_SIZE, INTEGER_SIZE = 8, 32  # bytes
 
 
 def checked_list(location: str, value: Any, what: str = "input") -> list[Any]:
@@ -55,7 +57,8 @@ def is_in(location: str, value: Any, items: Any) -> bool:
     """Whether `items` contains `value`."""
     key = value_key(value)
     return any(
-        value_key(item) == key for item in checked_list(location, items, "the second argument")
+        value_key(item) == key
+        for item in checked(checked_list(location, items, "the second argument"))
     )
 
 
@@ -72,7 +75,8 @@ def element_at(location: str, items: Any, position: Any) -> Any:
 @operator("$concatArrays")
 def concatenate(location: str, *values: Any) -> Any:
     """Concatenates lists."""
-    return [item for value in values for item in checked_list(location, value)]
+    hold(sum(len(checked_list(location, value)) for value in values) * REFERENCE_SIZE)
+    return [item for value in values for item in value]
 
 
 @operator("$slice")
@@ -102,7 +106,7 @@ def index_of(location: str, items: Any, value: Any, start: Any = 0, end: Any = M
     start = checked_integer(location, start, "start", 0)
     end = len(items) if end is MISSING else checked_integer(location, end, "end", 0)
     key = value_key(value)
-    for at in range(start, min(end, len(items))):
+    for at in checked(range(start, min(end, len(items)))):
         if order_key(items[at]) == key:
             return at
     return -1
@@ -118,6 +122,8 @@ def numbers(location: str, start: Any, end: Any, step: Any = 1) -> list[int]:
     made = range(start, end, step)
     if len(made) > RANGE_MAX:
         fail(location, f"the range must have at most {RANGE_MAX:,} elements, got {len(made):,}")
+    check()
+    hold(len(made) * (REFERENCE_SIZE + INTEGER_SIZE))
     return list(made)
 
 
@@ -146,7 +152,7 @@ def zipped(location: str, inputs: Any, useLongestLength: Any = False, defaults: 
     fill = defaults or [None] * len(inputs)
     return [
         [each[at] if at < len(each) else other for each, other in zip(inputs, fill)]
-        for at in range(count)
+        for at in checked(range(count))
     ]
 
 

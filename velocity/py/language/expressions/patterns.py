@@ -10,6 +10,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import pattern_finder, pattern_parts
+from velocity._core.limits import check
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.values import Fields, fail, is_nullish, kind_of
 
@@ -63,6 +64,7 @@ def find_all(location: str, input: Any, regex: Any, options: Any = None) -> list
         return []
     finder, made, at = _finder(location, regex, options), [], 0
     while at < max(len(input), 1) and (found := finder(input, at)) is not None:
+        check()
         made.append(_match_result(found))
         at = found.end() + (found.end() == found.start())
     return made

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity._core.limits import checked
 from velocity.py.language.expressions.lists import checked_list
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.values import is_true
@@ -13,7 +14,7 @@ from velocity.py.values.ordering import order_key
 def _keyed(location: str, values: Any) -> dict[bytes, Any]:
     """Return the distinct elements by order key."""
     found: dict[bytes, Any] = {}
-    for value in checked_list(location, values, "each argument"):
+    for value in checked(checked_list(location, values, "each argument")):
         found.setdefault(order_key(value), value)
     return found
 

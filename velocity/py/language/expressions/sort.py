@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import heapq
+import sys
 from collections.abc import Callable, Iterable
-from typing import Any
+from itertools import chain, islice
+from typing import Any, TypeVar
 
 from velocity._core.document import EMPTY_LIST_KEY
+from velocity._core.limits import check, held, is_limited
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -16,6 +19,8 @@ from velocity.py.language.expressions.values import (
     leaves,
 )
 from velocity.py.values.ordering import as_integer, is_integer, order_key
+
+T = TypeVar("T")
 
 _INVERTED = bytes(255 - byte for byte in range(256))
 
@@ -47,10 +52,21 @@ class Sort:
         return b"".join(_key(document, parts, direction) for parts, direction in self._paths)
 
     def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> list[Fields]:
-        key: Callable[[Fields], bytes] = self.key
-        if limit is None:
-            return sorted(documents, key=key)
-        return heapq.nsmallest(limit, documents, key=key)
+        return sorted_first(documents, self.key, limit)
+
+
+def sorted_first(items: Iterable[T], key: Callable[[T], bytes], limit: int | None) -> list[T]:
+    """Return the first `limit` items in the order of their keys, within the limits of the call."""
+    key_of = key
+    if is_limited():
+
+        def key_of(item: T) -> bytes:
+            check()
+            return key(item)
+
+        rest = iter(items)
+        items = chain(held(islice(rest, limit and min(limit, sys.maxsize))), rest)
+    return sorted(items, key=key_of) if limit is None else heapq.nsmallest(limit, items, key=key_of)
 
 
 def sort_key(document: Fields, order: Order) -> bytes:

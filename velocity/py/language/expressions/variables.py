@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.limits import Meter, checked, is_limited
 from velocity.py.language.expressions.lists import checked_integer, checked_list
 from velocity.py.language.expressions.registry import Expression, Scope, form
 from velocity.py.language.expressions.values import (
@@ -50,11 +51,13 @@ def each(compiler: Compiler, argument: Any) -> Expression:
         items = source(document, scope)
         if is_nullish(items):
             return None
-        inside, made = dict(scope), []
-        for item in checked_list(location, items):
+        inside, made, meter = dict(scope), [], Meter() if is_limited() else None
+        for item in checked(checked_list(location, items)):
             inside[name] = item
             value = body(document, inside)
             made.append(None if value is MISSING else value)
+            if meter is not None:
+                meter.add(value)
         return made
 
     return call
@@ -78,7 +81,7 @@ def choose(compiler: Compiler, argument: Any) -> Expression:
         most = limit(document, scope)
         most = len(items) if is_nullish(most) else checked_integer(location, most, "limit", 1)
         inside, found = dict(scope), []
-        for item in items:
+        for item in checked(items):
             inside[name] = item
             if is_true(holds(document, inside)):
                 found.append(item)
@@ -103,7 +106,7 @@ def fold(compiler: Compiler, argument: Any) -> Expression:
         if is_nullish(items):
             return None
         inside = {**scope, "value": start(document, scope)}
-        for item in checked_list(location, items):
+        for item in checked(checked_list(location, items)):
             inside["this"] = item
             inside["value"] = body(document, inside)
         return inside["value"]

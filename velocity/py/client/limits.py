@@ -1,0 +1,46 @@
+"""Passes the limits of the running call on to a server."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity._core.limits import check, is_cancelled, on_cancel, remaining
+from velocity.py.client.connection import Connection
+from velocity.py.wire.features import LIMITS, Features
+from velocity.py.wire.frames import Message
+
+
+def with_timeout(
+    encode: Callable[[Mapping[str, Any]], bytes], kwargs: Mapping[str, Any]
+) -> Callable[[Features], bytes]:
+    """Return the payload function for Pool.exchange. Each attempt gets the time that is left."""
+
+    def payload(features: Features) -> bytes:
+        if LIMITS not in features:
+            raise ConfigError(
+                "the server does not support the timeout argument. Upgrade the server, or omit it"
+            )
+        return encode({**kwargs, "timeout": remaining()})
+
+    return payload
+
+
+def ask_cancellable(
+    connection: Connection, kind: int, payload: bytes, reads: bool
+) -> Message | None:
+    """Like Connection.ask. Cancelling the call disconnects, which stops its work on the server."""
+
+    def disconnect() -> None:
+        with suppress(OSError):
+            connection.socket.shutdown(socket.SHUT_RDWR)
+
+    with on_cancel(disconnect):
+        reply = connection.ask(kind, payload, reads)
+    if is_cancelled():  # `disconnect` may still run, so no other call may get the connection
+        connection.close()
+        check()
+    return reply

@@ -1,0 +1,75 @@
+"""The limits of clients' queries, and how a disconnect or a shutdown stops them."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Collection
+from typing import Any
+
+from velocity._core.errors import QueryTimeoutError, UnavailableError
+from velocity._core.limits import Limits
+from velocity.py.config.settings import Config
+from velocity.py.server.dispatch import WireCall
+from velocity.py.wire.handshake import STOPS
+
+MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
+GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
+
+# Their work is proportional to the request, and the core's fast path takes them as well.
+_BY_ID = {"insert_many", "put_many", "delete_many"}
+_DEFAULT_REMEDY = (
+    "This is the server's query_timeout. Add an index, narrow the query or pass a larger timeout"
+)
+
+
+def query_memory(config: Config) -> int:
+    """Return the bytes that one sort, group table or result may use."""
+    physical = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    return config.query_memory or max(MEMORY_MIN, physical // 2)
+
+
+class RunningQueries:
+    """The queries and bulk writes of one connection. Thread-safe.
+
+    `peer` is the descriptor of the connection's socket if no other thread would notice a
+    disconnect, and otherwise -1.
+    """
+
+    def __init__(self, config: Config, peer: int = -1) -> None:
+        self._timeout, self._memory, self._peer = config.query_timeout, query_memory(config), peer
+        self._running: set[Limits] = set()
+        self._stopped = False
+
+    def run(self, call: WireCall, execute: Callable[..., Any], *args: Any) -> Any:
+        """Return execute(*args), within the limits of the call."""
+        timeout, remedy = call.timeout, None
+        if timeout is None and call.method.name not in _BY_ID:
+            timeout, remedy = self._timeout, _DEFAULT_REMEDY
+        limits = Limits(timeout, memory=self._memory, peer=self._peer, remedy=remedy)
+        self._running.add(limits)
+        try:
+            if self._stopped:
+                limits.cancel()
+            return limits.run(execute, *args)
+        except QueryTimeoutError:
+            if limits.cancelled:  # a client that is still connected resends the call
+                raise UnavailableError(STOPS, "not-applied") from None
+            raise
+        finally:
+            self._running.discard(limits)
+
+    def stop(self) -> None:
+        """Cancel the running calls, and all later ones."""
+        self._stopped = True
+        for limits in self._running.copy():
+            limits.cancel()
+
+    @staticmethod
+    def stop_all(connections: Collection[RunningQueries]) -> None:
+        """Let short calls finish, and cancel the others."""
+        end = time.monotonic() + GRACE
+        while any(each._running for each in connections) and time.monotonic() < end:
+            time.sleep(POLL)
+        for each in connections:
+            each.stop()
