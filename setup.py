@@ -7,20 +7,21 @@ Environment variables:
   VELOCITY_REPOSITORY=URL     the GitHub repository, for the links in the package metadata
 """
 
-import copy
 import os
 import re
+import subprocess
 import sys
 import sysconfig
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from pathlib import Path
 
 import Cython
-from Cython.Build import cythonize
 from setuptools import Extension, setup
 from setuptools.command.bdist_wheel import bdist_wheel
 from setuptools.command.build_ext import build_ext
+from setuptools.modified import newer_group
 
 CORE = "velocity/_core"
 
@@ -62,6 +63,16 @@ EXTENSIONS = {
     "engine": LAYERS,
 }
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
+HOT = ("velocity._core.engine", "velocity._core.document")  # their Cython code runs in every call
+DIRECTIVES = {
+    "language_level": "3",
+    "binding": False,
+    "embedsignature": True,
+    "embedsignature.format": "clinic",  # the format that inspect.signature parses
+    "freethreading_compatible": True,
+    "boundscheck": bool(os.environ.get("VELOCITY_DEBUG")),
+    "wraparound": False,
+}
 
 
 def compile_flags():
@@ -77,7 +88,7 @@ def compile_flags():
     if os.environ.get("VELOCITY_DEBUG"):
         flags += ["-O1", "-g", "-UNDEBUG", "-DVEL_DEBUG", "-Werror=unused-result"]
     else:
-        flags += ["-O3", "-g1"]
+        flags += ["-O3", "-g0"]
     if sanitize:
         kinds = "address,undefined" if sanitize == "address" else sanitize
         flags += [f"-fsanitize={kinds}", "-fno-omit-frame-pointer", "-g"]
@@ -87,9 +98,20 @@ def compile_flags():
     if os.environ.get("VELOCITY_DEBUG"):
         return flags, []
     # The core has many small files. Inlining across them (LTO) makes a put about 20% faster.
-    # Debug line tables would be half of the wheel, so they are stripped. Symbols stay, for perf.
+    # There are no debug line tables, which would be half of the wheel. Symbols stay, for perf.
     lto = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
-    return [*flags, lto, "-fno-plt"], [lto, "-O3", "-Wl,-S"]
+    return [*flags, lto, "-fno-plt"], [lto, "-O3"]
+
+
+def generated_flags(extension):
+    """Return the flags for Cython's output. It is two thirds of the machine code and mostly calls
+    the interpreter, so -O3 would lengthen the build without making it faster.
+    """
+    # GCC needs 15 seconds to check the indentation of the engine's file.
+    flags = [*extension.extra_compile_args, "-Wno-misleading-indentation"]
+    if "-O3" not in flags:
+        return flags
+    return [*flags, "-O2"] if extension.name in HOT else [*flags, "-O1", "-fno-lto", "-w"]
 
 
 def extensions():
@@ -140,11 +162,7 @@ def metadata():
 
 
 class BuildExtensions(build_ext):
-    """Gives each extension its own directory for object files.
-
-    Extensions share C files and are built in parallel, so one could otherwise link an object file
-    while another writes it.
-    """
+    """Builds on all CPUs, and compiles each C file once for all extensions that contain it."""
 
     def finalize_options(self):
         super().finalize_options()
@@ -154,10 +172,58 @@ class BuildExtensions(build_ext):
         else:
             self.extensions = [e for e in self.extensions or () if not e.name.startswith(TESTING)]
 
-    def build_extension(self, ext):
-        one = copy.copy(self)
-        one.build_temp = os.path.join(self.build_temp, ext.name)
-        super(BuildExtensions, one).build_extension(ext)
+    def build_extensions(self):
+        outdated = [e for e in self.extensions if self.force or self.is_outdated(e)]
+        outdated.sort(key=lambda e: -len(e.sources))  # the engine takes longest, so it starts first
+        objects, links = {}, []
+        pool = ThreadPoolExecutor(self.parallel or os.cpu_count())
+        try:
+            # Jobs start in order, so a link job waits only for jobs that have started.
+            for extension in outdated:
+                for source in extension.sources:
+                    if source not in objects:
+                        objects[source] = pool.submit(self.compile, source, extension)
+                links.append(pool.submit(self.link, extension, objects))
+            for link in links:
+                link.result()
+        finally:
+            pool.shutdown(cancel_futures=True)
+
+    def is_outdated(self, extension):
+        inputs = [*extension.sources, *extension.depends]
+        return newer_group(inputs, self.get_ext_fullpath(extension.name))
+
+    def compile(self, source, extension):
+        """Compile a C or Cython file, and return the path of the object file."""
+        flags = extension.extra_compile_args
+        if source.endswith(".pyx"):
+            source, flags = cythonize(source), generated_flags(extension)
+        [compiled] = self.compiler.compile(
+            [source],
+            output_dir=self.build_temp,
+            macros=extension.define_macros,
+            include_dirs=extension.include_dirs,
+            extra_postargs=flags,
+        )
+        return compiled
+
+    def link(self, extension, objects):
+        self.compiler.link_shared_object(
+            [objects[source].result() for source in extension.sources],
+            self.get_ext_fullpath(extension.name),
+            libraries=self.get_libraries(extension),
+            extra_postargs=extension.extra_link_args,
+        )
+
+
+def cythonize(source):
+    """Translate a Cython file to C in a new process, since Cython is not thread-safe."""
+    generated = Path("build", "cython", source).with_suffix(".c")
+    generated.parent.mkdir(parents=True, exist_ok=True)
+    directives = ",".join(f"{name}={value}" for name, value in DIRECTIVES.items())
+    command = [sys.executable, "-m", "cython", "-I.", "-X", directives, source, "-o", generated]
+    subprocess.run(command, check=True)
+    return str(generated)
 
 
 def sbom(distribution):
@@ -206,19 +272,5 @@ class BuildWheel(bdist_wheel):
 setup(
     **metadata(),
     cmdclass={"build_ext": BuildExtensions, "bdist_wheel": BuildWheel},
-    ext_modules=cythonize(
-        extensions(),
-        build_dir="build/cython",
-        compiler_directives={
-            "language_level": "3",
-            "binding": False,
-            "embedsignature": True,
-            "embedsignature.format": "clinic",  # the format that inspect.signature parses
-            "freethreading_compatible": True,
-            "boundscheck": bool(os.environ.get("VELOCITY_DEBUG")),
-            "wraparound": False,
-        },
-    )
-    if "clean" not in sys.argv
-    else [],
+    ext_modules=extensions(),
 )
