@@ -154,6 +154,21 @@ def test_each_kind_of_call_runs_in_the_core(general):
         assert c["d"].expires == expires and not general
 
 
+def test_claims_with_a_cached_plan_need_no_retry_loop(monkeypatch):
+    with velocity.open() as db:
+        c, update = db.create_collection("c"), {"$inc": {"u": 1, "a.n": 1}}
+        c.create_index("u")
+        c.put_many((f"d{n}", {"u": 10 * n, "a": {"n": 0}}) for n in range(3))
+        c.put("text", {"u": 100, "a": {"n": "x"}})
+        assert c.find_one_and_update({"u": 0}, update) == {"u": 1, "a": {"n": 1}}
+        with pytest.raises(velocity.QueryError, match="must be a number"):
+            c.find_one_and_update({"u": 100}, update)
+        monkeypatch.setattr(Collection, "_claim", None)
+        assert c.find_one_and_update({"u": 10}, update) == {"u": 11, "a": {"n": 1}}
+        assert c.find_one_and_update({"u": 20}, update, return_new=False)["a"] == {"n": 0}
+        assert c["d2"] == {"u": 21, "a": {"n": 1}}
+
+
 def test_one_declined_document_leaves_all_unchanged():
     with velocity.open() as db:
         c = db.create_collection("c")

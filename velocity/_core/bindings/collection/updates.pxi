@@ -34,13 +34,15 @@ cdef class EditProgram:
 
 
 cdef EditProgram edit_program(CollectionBase c, object update):
-    """Return the edit program of an update, or None if the core does not cover it."""
+    """Return the edit program of an update, or None if the core does not cover it. A handle that
+    cannot write has none: the general path reports the errors of the update first.
+    """
     cdef EditProgram program = EditProgram.__new__(EditProgram)
     cdef vel_buffer code
     cdef uint8_t stack[BODY_STACK_BYTES]
     buffer_borrow(&code, stack, sizeof(stack))
     try:
-        if not edits_encode(update, c.c.names, &code):
+        if c._engine._limits or not edits_encode(update, c.c.names, &code):
             return None
         program.of, program.code = c, code.data[:code.size]
         return program

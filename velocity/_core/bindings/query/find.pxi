@@ -302,9 +302,8 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef object _claim_one(self, object filter, object sort, object update, object upsert,
                            object return_new, object ttl, object array_filters):
-        changes = None if ttl is not None or array_filters is not None else simple_changes(update)
-        if changes is not None:
-            found = self._claim_cached(filter, changes, sort, return_new, UINT64_MAX)
+        if ttl is None and array_filters is None:
+            found = self._claim_cached(filter, update, sort, return_new, UINT64_MAX)
             if found is not None:
                 return found
         return self._claim(filter, update, sort, upsert, return_new, ttl, array_filters)
@@ -316,13 +315,12 @@ cdef class QueryBase(QueryExecutor):
         """
         if consistency is not None:
             self._check_level(consistency, True)
-        changes = None if ttl is not None or array_filters is not None else simple_changes(update)
-        if changes is None or fields is not None:
+        if ttl is not None or array_filters is not None or fields is not None:
             return None
-        return self._claim_cached(filter, changes, sort, return_new, ENTRY_LIMIT)
+        return self._claim_cached(filter, update, sort, return_new, ENTRY_LIMIT)
 
     @cython.final
-    cdef object _claim_cached(self, object filter, dict changes, object sort, bint return_new,
+    cdef object _claim_cached(self, object filter, object update, object sort, bint return_new,
                               uint64_t entry_limit):
         """Claim a document under the commit lock with a cached plan, or return None to fall back.
 
@@ -342,8 +340,13 @@ cdef class QueryBase(QueryExecutor):
             if alive is None:
                 return None
             a.q.entry_limit = min(a.q.entry_limit, entry_limit)
-            body_encode(changes, self.c.names, &body)
-            return self._claim_first(&a.q, &body, clock_wall_ns(), return_new, None)
+            changes = simple_changes(update)
+            if changes is not None:
+                body_encode(changes, self.c.names, &body)
+            elif self._engine._limits or not edits_encode(update, self.c.names, &body):
+                return None
+            return self._claim_first(&a.q, &body, clock_wall_ns(), return_new, None,
+                                     WRITE_EDIT if changes is None else WRITE_MERGE)
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
@@ -352,11 +355,11 @@ cdef class QueryBase(QueryExecutor):
 
     @cython.final
     cdef object _claim_first(self, vel_query *q, const vel_buffer *changes, int64_t now,
-                             bint return_new, bytes only):
-        """Merge `changes` into the query's first document, under the commit lock.
+                             bint return_new, bytes only, int kind=WRITE_MERGE):
+        """Merge `changes` into the query's first document, or edit it, under the commit lock.
 
-        Return None if there is no such document, or it does not match the encoded fields `only`.
-        The caller closes the query.
+        Return None if there is no such document, it does not match the encoded fields `only`, or
+        the edit is declined. The caller closes the query.
         """
         cdef vel_write w
         cdef vel_outcome outcome
@@ -368,7 +371,7 @@ cdef class QueryBase(QueryExecutor):
         error.path[0] = error.what[0] = 0
         q.e, q.c, q.attached = self.e, self.c, True
         try:
-            write_begin(&w, self.c, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT)
+            write_begin(&w, self.c, 0, NULL, 0, kind, REQUIRE_PRESENT)
             w.flags = WRITE_KEEP_EXPIRY
             w.body, w.body_size = changes.data, <uint32_t>changes.size
             if only is not None:
@@ -401,7 +404,8 @@ cdef class QueryBase(QueryExecutor):
     def _rewrite(self, Document document, fields, ttl=None, bint merge=False):
         """Replace a document's fields if it is unchanged. Return the new document, or None.
 
-        `ttl` is as for `update`. With `merge`, the other fields are kept.
+        `ttl` is as for `update`. With `merge`, the other fields are kept. `fields` may be an
+        EditProgram of this collection, which can raise EditDeclinedError.
         """
         cdef vel_write w
         cdef vel_outcome outcome
@@ -421,11 +425,17 @@ cdef class QueryBase(QueryExecutor):
         buffer_borrow(&outcome.current, current_stack, BODY_STACK_BYTES)
         error.path[0] = error.what[0] = 0
         try:
-            document_encode(self, id, fields, &body)
-            w.body, w.body_size = body.data, <uint32_t>body.size
+            if type(fields) is EditProgram:
+                w.kind, code = WRITE_EDIT, (<EditProgram>fields).code
+                w.body, w.body_size = <const uint8_t *><const char *>code, <uint32_t>len(code)
+            else:
+                document_encode(self, id, fields, &body)
+                w.body, w.body_size = body.data, <uint32_t>body.size
             status = self._apply_one(&w, now, APPLY_WANT_CURRENT, &outcome, &error)
             if status == VEL_OK:
                 return document_new(self._hold(), self.c.names, outcome.current.data)
+            if status == VEL_MISMATCH and outcome.unmet == UNMET_EDIT:
+                raise EditDeclinedError
             if status == VEL_MISMATCH and not collection_dropped(self.c):
                 return None
             self._check()
