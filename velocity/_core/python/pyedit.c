@@ -55,6 +55,9 @@ static bool add_edit(compiler *c, PyObject *path, PyObject *argument) {
     vel_buffer *out = c->out;
     size_t size;
     if (!PyUnicode_CheckExact(path) || c->count++ == EDITS_MAX) return false;
+    bool calculates = c->op == EDIT_INC || c->op == EDIT_MUL;
+    if (calculates && !PyLong_CheckExact(argument) && !PyFloat_CheckExact(argument))
+        return false;  /* a subclass may define its own arithmetic */
     const uint8_t *text = pynames_bytes(path, &size);
     if (!text || size > EDIT_PATH_SIZE_MAX || buffer_reserve(out, size + 8)) return false;
     uint8_t *p = out->data + out->size;
