@@ -21,6 +21,7 @@ from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.guard import Guard
 from velocity.py.server.idle_watches import IdleWatches
+from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
@@ -141,8 +142,8 @@ class Server:
     def close(self) -> None:
         """Stop the server and close all its connections.
 
-        Running requests get a few seconds to finish. The database stays open. Calling this method
-        again, or in a forked child, has no effect.
+        Running queries are stopped after a second, and other requests get a few seconds to finish.
+        The database stays open. Calling this method again, or in a forked child, has no effect.
         """
         if self._pid != os.getpid() or self not in self._registry:
             return  # a forked child does not own the server
@@ -151,6 +152,7 @@ class Server:
         self._core.stop()
         for session, _ in list(self._sessions.values()):
             session.close()  # ends blocked calls
+        RunningQueries.stop_all([guard.queries for _, guard in list(self._sessions.values())])
         self._core.join()
         with self._lock:
             threads = list(self._threads.values())
@@ -178,7 +180,9 @@ class Server:
             if request.kind == HELLO:
                 request.answer(*self._handshake(request))
             elif request.kind == ENDED and request.connection in self._sessions:
-                self._sessions.pop(request.connection)[0].close()
+                session, guard = self._sessions.pop(request.connection)
+                guard.queries.stop()
+                session.close()
 
     def _handshake(self, request: Request) -> tuple[int, bytes]:
         try:

@@ -61,13 +61,15 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
     return handle
 
 
-def _config(db: VelocityDB, session: Session) -> dict[str, Any]:
+def _config(db: VelocityDB, session: Session, with_limits: bool = False) -> dict[str, Any]:
     """Return the serializable settings. None is omitted: an older client may lack the setting.
 
     The grants are never sent.
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     del settings["access"]
+    if not with_limits:  # the client's release lacks these settings
+        del settings["query_timeout"], settings["query_memory"]
     if isinstance(cluster := settings["cluster"], ClusterConfig):
         # Clients of 0.1.0 reject any other field, and more than one join address.
         released = {name: getattr(cluster, name) for name in RELEASED_CLUSTER_SETTINGS}
