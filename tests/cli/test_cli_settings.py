@@ -70,6 +70,13 @@ def test_a_config_file_leaves_the_other_defaults():
     assert (from_flags.storage_mode, from_flags.slow_query) == ("persistent", 0)
 
 
+def test_the_limits_of_queries_have_flags():
+    config = serve_config("query_timeout = 9", "-d", "data", "--query-memory", "2MB")
+    assert (config.query_timeout, config.query_memory) == (9, 2 << 20)
+    config = serve_config(None, "-d", "data", "--query-timeout", "0.5", "--query-memory", "1000")
+    assert (config.query_timeout, config.query_memory) == (0.5, 1000)
+
+
 @pytest.mark.parametrize(
     ("toml", "mode"),
     {

@@ -1,6 +1,8 @@
 /* sort.c: see sort.h. */
 #include "eval/sort.h"
 
+#include "base/limits.h"
+#include "base/merge_sort.h"
 #include "value/projection.h"
 #include "value/record.h"
 #include "value/value_key.h"
@@ -150,8 +152,11 @@ vel_status sort_end(vel_sort *s) {
     for (uint64_t i = 0; i < count; i++)
         all[i] = (sort_item){s->keys.data + entries[i].key, s->records.data + entries[i].record,
                              entries[i]};
-    qsort(all, count, sizeof *all, compare_items);
-    vel_status status = VEL_OK;
+    vel_status status = merge_sort(all, count, sizeof *all, compare_items);
+    if (status) {
+        free(all);
+        return status;
+    }
     if (kept == count) {
         for (uint64_t i = 0; i < count; i++) entries[i] = all[i].entry;
     } else {
@@ -205,7 +210,7 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
     s->entries.size += sizeof entry;
     uint64_t count = sort_count(s);
     if (s->wanted < UINT64_MAX / 4 && count >= 2 * s->wanted + TRIM_SLACK) return sort_end(s);
-    return VEL_OK;
+    return limits_hold(s->records.size + s->keys.size + s->entries.size);
 }
 
 vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error) {

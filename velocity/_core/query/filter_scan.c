@@ -1,6 +1,7 @@
 /* filter_scan.c: see filter_scan.h. */
 #include "query/filter_scan.h"
 
+#include "base/limits.h"
 #include "db/block.h"
 #include "keydir/read.h"
 #include "query/column_filter.h"
@@ -61,7 +62,8 @@ vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_e
         return count_cached(e, c, s) ? VEL_OK
                                      : memory_visit_next(e, c, &s->walk, scan_record, s, error);
     for (int i = 0; i < SCAN_CHUNKS && !status && !s->walk.done; i++) {
-        status = engine_visit_next(e, c, &s->walk, scan_record, s, error);
+        status = limits_check();
+        if (!status) status = engine_visit_next(e, c, &s->walk, scan_record, s, error);
         if (s->unsure.size || s->found.size >= (s->headers ? 1 : SCAN_BYTES)) break;
     }
     if (status == VEL_END) {

@@ -20,6 +20,7 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import NotFoundError
 from velocity._core.filter import Filter
+from velocity._core.limits import checked, held
 from velocity.py.embedded.call_stats import log_slow_query
 from velocity.py.embedded.id_queries import IdQuery
 from velocity.py.embedded.indexes import ready_indexes
@@ -49,7 +50,7 @@ class Queries(QueryBase):
         project = projection_of(fields, checked_filter(filter, self._engine.default))
         if project is None:
             return documents
-        return [self._with_fields(each, project(each)) for each in documents]
+        return [self._with_fields(each, project(each)) for each in checked(documents)]
 
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
         documents = self._query(
@@ -112,7 +113,7 @@ class Queries(QueryBase):
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         query = IdQuery(self, filter, order)
-        documents = list(_page(query.documents(_wanted(skip, limit)), skip, limit))
+        documents = list(held(_page(query.documents(_wanted(skip, limit)), skip, limit)))
         covered = query.plan.exact and not query.plan.rest
         plan = Plan("id", ordered=query.ordered, covered=covered, why=query.plan.why)
         return documents, query.examined, query.examined, plan

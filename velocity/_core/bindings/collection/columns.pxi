@@ -224,6 +224,7 @@ cdef class ColumnsBase(CollectionBase):
         cdef const uint8_t *record
         cdef vel_record r
         while at < s.unsure.size:
+            check_limits()
             record = s.unsure.data + at
             record_read(record, &r)
             at += vel_align8(r.size)

@@ -145,7 +145,9 @@ cdef class QueryBase(QueryExecutor):
             self._selections[key] = selection
         return selection
 
-    def count(self, filter=None, *, consistency=None):
+    def count(self, filter=None, *, consistency=None, timeout=None):
+        if timeout is not None:
+            return within(timeout, self.count, filter, consistency=consistency)
         if has_moved(self):
             return self._moved.count(filter, consistency=consistency)
         if filter is not None:
@@ -191,7 +193,10 @@ cdef class QueryBase(QueryExecutor):
         finally:
             bound_query_close(&a)
 
-    def find_one(self, filter=None, sort=None, *, fields=None, consistency=None):
+    def find_one(self, filter=None, sort=None, *, fields=None, consistency=None, timeout=None):
+        if timeout is not None:
+            return within(timeout, self.find_one, filter, sort, fields=fields,
+                          consistency=consistency)
         if has_moved(self):
             return self._moved.find_one(filter, sort, fields=fields, consistency=consistency)
         if consistency is not None:
@@ -233,7 +238,11 @@ cdef class QueryBase(QueryExecutor):
             return self._find_first(filter, sort)
         return documents[0] if documents else None
 
-    def find(self, filter=None, sort=None, limit=None, offset=0, fields=None, *, consistency=None):
+    def find(self, filter=None, sort=None, limit=None, offset=0, fields=None, *, consistency=None,
+             timeout=None):
+        if timeout is not None:
+            return within(timeout, self.find, filter, sort, limit, offset, fields,
+                          consistency=consistency)
         if has_moved(self):
             return self._moved.find(filter, sort, limit, offset, fields, consistency=consistency)
         if consistency is not None:
@@ -279,7 +288,12 @@ cdef class QueryBase(QueryExecutor):
                            filter)
 
     def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                            fields=None, ttl=None, array_filters=None, consistency=None):
+                            fields=None, ttl=None, array_filters=None, consistency=None,
+                            timeout=None):
+        if timeout is not None:
+            return within(timeout, self.find_one_and_update, filter, update, sort, upsert,
+                          return_new, fields=fields, ttl=ttl, array_filters=array_filters,
+                          consistency=consistency)
         if fields is not None:
             part = self._returned_part(fields)
             return part(self.find_one_and_update(filter, update, sort, upsert, return_new, ttl=ttl,

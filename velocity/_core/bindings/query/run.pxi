@@ -92,6 +92,7 @@ cdef class QueryExecutor(ColumnsBase):
 
     cdef list _found(self, vel_query *q):
         cdef list documents = []
+        check_held(q.records.size)
         document_new_many(self._hold(), self.c.names, &q.records, documents)
         return documents
 
@@ -101,7 +102,7 @@ cdef class QueryExecutor(ColumnsBase):
         with nogil:
             status = sort_end(order)
         if status:
-            raise MemoryError()
+            raise_status(self.e, status, NULL)
         end = sort_count(order)
         if limit < end - min(skip, end):
             end = skip + limit
