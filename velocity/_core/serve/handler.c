@@ -5,12 +5,11 @@
 #include "db/catalog.h"
 #include "keydir/read.h"
 #include "serve/frame.h"
+#include "serve/transaction.h"
 #include "write/apply.h"
 
 #define STACK_ITEMS 64u             /* items that need no malloc */
 #define READ_GROUP 32u              /* documents read between two checks of the reply's size */
-#define NONBLOCK_ITEMS 256u
-#define NONBLOCK_BYTES ((size_t)64 << 10)
 
 void handler_open(vel_handler *a, vel_engine *e, bool read_only) {
     *a = (vel_handler){.engine = e, .read_only = read_only};
@@ -63,9 +62,7 @@ static vel_status acquire(vel_handler *a, uint32_t id, uint32_t at) {
     return VEL_OK;
 }
 
-/* Find a collection by its id, for use until collection_leave. Returns VEL_OK; VEL_NOT_FOUND if it
- * does not exist or was dropped; VEL_E_NOMEM. */
-static vel_status collection_enter(vel_handler *a, uint32_t id, vel_collection **out) {
+vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out) {
     vel_status status = VEL_OK;
     pthread_mutex_lock(&a->lock);
     uint32_t at = index_of(a, id);
@@ -79,7 +76,7 @@ static vel_status collection_enter(vel_handler *a, uint32_t id, vel_collection *
     return status;
 }
 
-static void collection_leave(vel_handler *a) {
+void handler_leave(vel_handler *a) {
     pthread_mutex_lock(&a->lock);
     a->active--;
     pthread_mutex_unlock(&a->lock);
@@ -254,7 +251,7 @@ static vel_status apply_operations(request_state *q, size_t reply_at) {
                   : fast_path_end_reply(q->out, reply_at, &reply, q->collection->names, q->known);
 }
 
-/* Requires: collection_enter. */
+/* Requires: handler_enter. */
 static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at) {
     vel_calls *calls = atomic_get_acquire(&q->a->engine->calls);
     int64_t start = calls ? clock_monotonic_ns() : 0;
@@ -279,18 +276,20 @@ vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, siz
     size_t before = out->size, reply_at;
     result->seq = 0;
     result->applied = false;
+    if (kind == FRAME_TRANSACTION)
+        return handle_transaction(a, data, size, nonblock, out, result, error);
     if (fast_path_read_head(data, size, &q.request, &result->why)) return VEL_E_INVALID;
     if (nonblock && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES)) return VEL_BUSY;
     vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
-    status = collection_enter(a, q.request.collection, &q.collection);
+    status = handler_enter(a, q.request.collection, &q.collection);
     if (status == VEL_NOT_FOUND) {
         fast_path_reply dropped = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};
         return fast_path_end_reply(out, reply_at, &dropped, NULL, 0);
     }
     if (!status) {
         status = handle_entered(&q, kind, reply_at);
-        collection_leave(a);
+        handler_leave(a);
     }
     if (status) out->size = before;
     return status;

@@ -13,6 +13,10 @@
 #include "db/engine.h"
 #include "serve/fast_path.h"
 
+/* The largest request that is handled with `nonblock`. */
+#define NONBLOCK_ITEMS 256u
+#define NONBLOCK_BYTES ((size_t)64 << 10)
+
 typedef struct {
     vel_engine *engine;
     bool read_only;                /* writes fail here, and Python raises the error */
@@ -28,6 +32,11 @@ void handler_open(vel_handler *a, vel_engine *e, bool read_only);
 void handler_release_dropped(vel_handler *a);
 /* Requires: no more requests; an attached thread state. */
 void handler_close(vel_handler *a);
+
+/* Find a collection by its id, for use until handler_leave. Returns VEL_OK; VEL_NOT_FOUND if it
+ * does not exist or was dropped; VEL_E_NOMEM. */
+vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out);
+void handler_leave(vel_handler *a);
 
 /* The results of a request, besides its reply. */
 typedef struct {

@@ -23,11 +23,15 @@ typedef struct {
     const vel_names *names;
     vel_buffer *out;
     bool to_inline;  /* write names inline; otherwise write their numbers */
+    vel_names *growing;  /* `names`, if missing ones are added; otherwise NULL */
 } copy;
 
 static bool add_number(const copy *c, const vel_field *f) {
     if (f->number || !f->name_size || *f->name == MARKER_NAME || *f->name == '$') return false;
     uint32_t number = names_find(c->names, f->name, f->name_size);
+    if (!number && c->growing && utf8_valid(f->name, f->name_size) &&
+        names_add(c->growing, f->name, f->name_size, &number))
+        return false;
     return number && add_varint(c->out, number);
 }
 
@@ -103,19 +107,29 @@ static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int d
     return true;
 }
 
-bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
-                      vel_buffer *out) {
+static bool add_body(const copy *c, const uint8_t *value, const uint8_t *end) {
+    vel_buffer *out = c->out;
     size_t at = out->size, where;
     const char *why;
     if (value_skip(value, end) == end && (*value == TAG_OBJECT8 || *value == TAG_OBJECT32) &&
-        add_fields(&(copy){names, out, false}, inside(value), end, 0) &&
+        add_fields(c, inside(value), end, 0) &&
         out->size - at <= BODY_SIZE_MAX &&
-        !body_validate(out->data + at, out->size - at, names_count(names), &where, &why))
+        !body_validate(out->data + at, out->size - at, names_count(c->names), &where, &why))
         return true;
     out->size = at;
     return false;
 }
 
+bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                      vel_buffer *out) {
+    return add_body(&(copy){names, out, false, NULL}, value, end);
+}
+
+bool body_adopt_inline(const uint8_t *value, const uint8_t *end, vel_names *names,
+                       vel_buffer *out) {
+    return add_body(&(copy){names, out, false, names}, value, end);
+}
+
 bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
-    return add_container(&(copy){names, out, true}, false, body, body + size, 0);
+    return add_container(&(copy){names, out, true, NULL}, false, body, body + size, 0);
 }
