@@ -30,13 +30,24 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     return status;
 }
 
-vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
-                          int mode, vel_buffer *out, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+static vel_status validate_and_unlock(vel_engine *e, vel_collection *c, const uint8_t *body,
+                                      size_t size, int mode, vel_buffer *out, vel_error *error) {
     const vel_schema *schema = c->rules ? c->rules->schema : NULL;
     vel_status status = schema ? schema_fit(schema, body, size, mode, out, error) : VEL_OK;
     pthread_mutex_unlock(&e->commit_lock);
     return status;
+}
+
+vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                          int mode, vel_buffer *out, vel_error *error) {
+    pthread_mutex_lock(&e->commit_lock);
+    return validate_and_unlock(e, c, body, size, mode, out, error);
+}
+
+vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                              int mode, vel_buffer *out, vel_error *error) {
+    if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
+    return validate_and_unlock(e, c, body, size, mode, out, error);
 }
 
 static void add_suspect(vel_rules *r, const uint8_t *id, size_t size) {

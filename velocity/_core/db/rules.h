@@ -29,6 +29,9 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
 /* Validate a body against the current schema, as schema_fit does. Takes commit_lock. */
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                           int mode, vel_buffer *out, vel_error *error);
+/* Like rules_validate, but returns VEL_BUSY instead of waiting for the lock. */
+vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                              int mode, vel_buffer *out, vel_error *error);
 /* Validate a complete document against `next` before it is written (evolve.h). Requires
  * commit_lock. Returns VEL_OK or VEL_E_SCHEMA. */
 vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,

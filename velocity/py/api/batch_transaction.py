@@ -41,7 +41,7 @@ class BatchTransaction(Transaction):
         self, position: int, collection: str, filter: Mapping[str, Any], limit: int | None
     ) -> Iterator[list[Document]]:
         """Yield the matches of the operation at `position`. The `with` block writes each one."""
-        found = self.find(collection, filter, limit=limit).documents
+        found = self._find(collection, filter, limit=limit).documents
         for document in found:
             if (collection, document.id) not in self._read:
                 self._record_read(collection, document)

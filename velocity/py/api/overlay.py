@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -11,7 +11,6 @@ from velocity._core.engine import QueryResult
 from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
-from velocity.py.language.projections import Project, part_of
 
 Range = Callable[[bytes, bytes | None, bool], Any]  # (low, high, reverse) -> scan
 
@@ -92,14 +91,43 @@ def _bytes(id: str) -> bytes:
     return id.encode("utf-8", "surrogatepass")
 
 
-def overlay_result(
-    found: list[Document], sort: Any, limit: int | None, offset: int, project: Project | None
-) -> QueryResult:
-    """Sort, page and project the matches of a transaction's `find`, including its own writes."""
-    order, count_max = sort_of(sort), checked_count("limit", limit)
-    skipped = checked_count("offset", offset) or 0
-    if order:
-        found.sort(key=lambda document: sort_key({**document.fields, ID: document.id}, order))
-    end = len(found) if count_max is None else skipped + count_max
-    page = [part_of(each, project) for each in found[skipped:end]]
-    return QueryResult(page, end < len(found), len(found))
+class Page:
+    """The sort, limit and offset of a transaction's `find`. Raises QueryError."""
+
+    def __init__(self, sort: Any, limit: int | None, offset: int) -> None:
+        self._sort, self._order = sort, sort_of(sort)
+        count_max = checked_count("limit", limit)
+        self._start = checked_count("offset", offset) or 0
+        self._end = None if count_max is None else self._start + count_max
+
+    def stored(
+        self, find: Callable[..., QueryResult], written: Container[str], replaced: int
+    ) -> tuple[list[Document], bool]:
+        """Return the stored matches that can be on or before the page, and the one after them.
+
+        Args:
+            find: Runs the query with a sort and a limit.
+            written: The ids of the buffered writes, which hide stored documents.
+            replaced: How many of them existed when the transaction read them.
+
+        Returns:
+            The matches that are not hidden, and whether there are no others.
+        """
+        if self._end is None:
+            return [each for each in find() if each.id not in written], True
+        limit = self._end + 1 + replaced
+        while True:
+            result = find(self._sort, limit)
+            visible = [each for each in result if each.id not in written]
+            if len(visible) > self._end or not result.has_more:
+                return visible, not result.has_more
+            limit *= 2  # another writer has inserted some of the written ids
+
+    def select(self, found: list[Document]) -> list[Document]:
+        """Sort the stored and the buffered matches, and return those on the page."""
+        if order := self._order:
+            found.sort(key=lambda document: sort_key({**document.fields, ID: document.id}, order))
+        return found[self._start : self._end]
+
+    def has_more(self, total: int) -> bool:
+        return self._end is not None and self._end < total

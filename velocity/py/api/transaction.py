@@ -5,6 +5,8 @@ collection's change count. It buffers its writes, which its own reads see. The c
 Backend.apply, which validates the read set and then writes, or raises ConflictError. No lock is
 held between calls.
 
+DirectTransaction runs the frequent calls of an embedded database in the core, on the same state.
+
 Only one thread at a time may use a transaction.
 """
 
@@ -13,12 +15,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
     QueryResult,
+    TransactionBase,
     cas_result_of,
 )
 from velocity._core.errors import (
@@ -34,11 +37,11 @@ from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity.py.api.backend import Op
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
-from velocity.py.api.overlay import OverlayScan, overlay_result
+from velocity.py.api.overlay import OverlayScan, Page
 from velocity.py.api.swap import Swap, checked_object, value_of
 from velocity.py.language.arguments import checked_count, id_range
 from velocity.py.language.id_field import ID
-from velocity.py.language.projections import projection_of
+from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
 from velocity.py.records.results import CASRequest
 from velocity.py.values.equality import copied
@@ -46,13 +49,6 @@ from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
-
-
-class _State(NamedTuple):
-    """A document as the transaction sees it; (None, 0) if it does not exist."""
-
-    document: Document | None
-    version: int
 
 
 class Transaction:
@@ -81,17 +77,18 @@ class Transaction:
     """
 
     _search_check = "unchanged"  # the condition on a collection that was searched
+    _scope: str | None = None  # of the collections used so far
+    _checked: Collection | None = None  # the last one whose scope was checked
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
         self._ended = ""  # the reason that it is no longer usable
-        self._read: dict[tuple[str, str], _State] = {}  # first reads, for repeatability
-        self._written: dict[str, dict[str, _State]] = {}
+        # First reads, for repeatability, and last writes. None is a document that does not exist.
+        self._read: dict[tuple[str, str], Document | None] = {}
+        self._written: dict[str, dict[str, Document | None]] = {}
         # For each collection that was searched, the result of Collection._observed.
         self._searched: dict[str, tuple[Collection, Any]] = {}
         self._ops: list[Op] = []
-        self._scope: str | None = None  # of the collections used so far
-        self._checked: Collection | None = None  # the last one whose scope was checked
 
     def __enter__(self) -> Transaction:
         self._check_active()
@@ -128,8 +125,8 @@ class Transaction:
         ops: list[Op] = []
         for handle, expected in self._searched.values():
             ops.append((self._search_check, handle, None, None, None, expected))
-        for (name, id), state in self._read.items():
-            stamp = 0 if state.document is None else state.document._stamp
+        for (name, id), document in self._read.items():
+            stamp = 0 if document is None else document._stamp
             ops.append(("check", self._db._handle(name), id, None, None, stamp))
         return self._apply(ops + self._ops)[len(ops) :]
 
@@ -156,8 +153,8 @@ class Transaction:
             id: The document's id.
             default: The value to return if the document does not exist.
         """
-        document = _for_caller(self._state(collection, id))
-        return default if document is None else document
+        document = self._document(collection, id)
+        return default if document is None else _for_caller(document)
 
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
         """Return the documents with these ids, in order, with None for each missing one.
@@ -168,7 +165,8 @@ class Transaction:
         """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
-        return [_for_caller(self._state(collection, id)) for id in ids]
+        found = (self._document(collection, id) for id in ids)
+        return [None if each is None else _for_caller(each) for each in found]
 
     def contains(self, collection: str, id: str) -> bool:
         """Return True if the document exists.
@@ -177,7 +175,7 @@ class Transaction:
             collection: The name of the collection.
             id: The document's id.
         """
-        return self._state(collection, id).document is not None
+        return self._document(collection, id) is not None
 
     def insert(
         self,
@@ -199,7 +197,7 @@ class Transaction:
             DuplicateKeyError: The id already exists. This call raises it, not the commit.
         """
         id, fields = id_and_fields(id, fields)
-        if self._state(collection, id).document is not None:
+        if self._document(collection, id) is not None:
             raise DuplicateKeyError(
                 f"document {id!r} already exists in collection {collection!r}. Use put() or "
                 "update() to change it"
@@ -300,7 +298,7 @@ class Transaction:
             collection: The name of the collection.
             id: The document's id.
         """
-        if self._state(collection, id).document is None:
+        if self._document(collection, id) is None:
             return False
         self._delete(collection, id)
         return True
@@ -331,10 +329,10 @@ class Transaction:
         """
         if isinstance(id, CASRequest):
             return self.compare_and_swap(collection, *vars(id).values())
-        document, version = self._state(collection, id)
+        document = self._document(collection, id)
         swap = Swap(expected, value, expected_version, replace, self._db._backend.default)
         if not swap.holds(document):
-            return cas_result_of(False, version, value_of(document))
+            return cas_result_of(False, _version(document), value_of(document))
         kind, fields = swap.write(document)
         version = self._write(kind, collection, id, fields, ttl)
         return cas_result_of(True, version, value_of(self._require_document(collection, id)))
@@ -363,11 +361,10 @@ class Transaction:
         """
         handle = self._observed(collection)
         count_max = checked_count("limit", limit)
-        written = self._written.get(collection, {})
-        own = {id: state.document for id, state in written.items()}
+        own = dict(self._written.get(collection, {}))
         bounds = id_range(prefix, start, end)
         ranges = partial(handle._backend.scan, handle)
-        return OverlayScan(ranges, bounds, reverse, count_max, own, _copied, self._check_active)
+        return OverlayScan(ranges, bounds, reverse, count_max, own, _for_caller, self._check_active)
 
     def find(
         self,
@@ -392,15 +389,35 @@ class Transaction:
             offset: The number of matching documents to skip.
             fields: The fields to return, as for `Collection.find`.
         """
+        return self._find(collection, filter, sort, limit, offset, fields, counted=True)
+
+    def _find(
+        self,
+        collection: str,
+        filter: Mapping[str, Any] | None,
+        sort: str | Sequence[Any] | None = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        counted: bool = False,
+    ) -> QueryResult:
+        """Implement `find`. The result's `total` is valid only if `counted` is true."""
         handle = self._db._traced(self._observed(collection))
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
-        found = [each for each in handle.find(filter) if each.id not in written]
         compiled = Filter({} if filter is None else filter)
-        buffered = (_for_caller(state) for state in written.values() if _matches(state, compiled))
-        found += [each for each in buffered if each is not None]
-        return overlay_result(found, sort, limit, offset, projection_of(fields, filter or {}))
+        project, page = projection_of(fields, filter or {}), Page(sort, limit, offset)
+        replaced = sum(self._read.get((collection, id), True) is not None for id in written)
+        found, complete = page.stored(partial(handle.find, filter), written, replaced)
+        found += [
+            each for each in written.values() if each is not None and _matches(each, compiled)
+        ]
+        total = len(found)
+        if counted and not complete:  # at once: after the commit the count would be different
+            total = max(total, self.count(collection, filter))
+        documents = [part_of(_for_caller(each), project) for each in page.select(found)]
+        return QueryResult(documents, page.has_more(total), total)
 
     def find_one(
         self,
@@ -419,7 +436,7 @@ class Transaction:
             sort: The sort order, as for `Collection.find`.
             fields: The fields to return, as for `Collection.find`.
         """
-        return next(iter(self.find(collection, filter, sort, 1, 0, fields)), None)
+        return next(iter(self._find(collection, filter, sort, 1, 0, fields)), None)
 
     def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
         """Return the number of matching documents, including the transaction's writes so far.
@@ -436,9 +453,9 @@ class Transaction:
         written = self._written.get(collection)
         if written:
             compiled = Filter({} if filter is None else filter)
-            for id, state in written.items():
-                before = self._read[collection, id]
-                total += _matches(state, compiled) - _matches(before, compiled)
+            for id, document in written.items():
+                before = self._first_read(collection, id)
+                total += _matches(document, compiled) - _matches(before, compiled)
         return total
 
     def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
@@ -456,58 +473,61 @@ class Transaction:
             self._searched[collection] = handle._observed()
         return self._searched[collection][0]
 
-    def _state(self, collection: str, id: str) -> _State:
+    def _document(self, collection: str, id: str) -> Document | None:
+        """Return a document as the transaction sees it."""
         self._check_active()
         if not isinstance(collection, str) or not isinstance(id, str):
             self._handle(collection).get(id)  # raises the appropriate error
         written = self._written.get(collection)
         if written is not None and id in written:
             return written[id]
-        state = self._read.get((collection, id))
-        if state is None:
+        return self._first_read(collection, id)
+
+    def _first_read(self, collection: str, id: str) -> Document | None:
+        if (collection, id) not in self._read:
             self._handle(collection)
-            document = self._db.collection(collection).get(id)
-            state = _State(document, 0 if document is None else document.version)
-            self._read[collection, id] = state
-        return state
+            self._read[collection, id] = self._db.collection(collection).get(id)
+        return self._read[collection, id]
 
     def _record_read(self, collection: str, document: Document) -> None:
         """Add a document to the read set. Raises ConflictError if another version was read."""
         self._check_active()
-        found = _State(document, document.version)
-        read = self._read.setdefault((collection, document.id), found).document
+        read = self._read.setdefault((collection, document.id), document)
         if read is None or read._stamp != document._stamp:
             raise ConflictError(
                 f"document {document.id!r} in {collection!r} was changed by a concurrent write"
             )
 
     def _require_document(self, collection: str, id: str) -> Document:
-        document = self._state(collection, id).document
+        document = self._document(collection, id)
         if document is None:
             raise NotFoundError(f"collection {collection!r} has no document {id!r}")
         return document
 
     def _delete(self, collection: str, id: str) -> None:
         self._ops.append(("delete", self._handle(collection), id, None, None, None))
-        self._written.setdefault(collection, {})[id] = _State(None, 0)
+        self._written.setdefault(collection, {})[id] = None
 
     def _has_deleted(self, collection: str, id: str) -> bool:
-        written = self._written.get(collection, {}).get(id)
-        return written is not None and written.document is None
+        written = self._written.get(collection, {})
+        return id in written and written[id] is None
 
     def _write(
         self, kind: str, collection: str, id: str, fields: Fields | None, ttl: TimeToLive | None
     ) -> int:
         """Buffer a write and return the version that the document will have."""
-        version = self._state(collection, id).version + 1
+        version = _version(self._document(collection, id)) + 1
         handle = self._handle(collection)
         own = handle._backend.validate(
             (kind, handle, id, self._object("fields", fields), ttl, None)
         )
         self._ops.append((kind, handle, id, own, ttl, None))
-        document = Document(id, own)._as_version(version)
-        self._written.setdefault(collection, {})[id] = _State(document, version)
+        self._written.setdefault(collection, {})[id] = Document(id, own)._as_version(version)
         return version
+
+
+class DirectTransaction(TransactionBase, Transaction):
+    """A transaction of an embedded database. The core's `begin_transaction` creates it."""
 
 
 def common_scope(scope: str | None, collection: Collection) -> str | None:
@@ -522,17 +542,20 @@ def common_scope(scope: str | None, collection: Collection) -> str | None:
     return own
 
 
-def _for_caller(state: _State) -> Document | None:
+def _version(document: Document | None) -> int:
+    return 0 if document is None else document.version
+
+
+def _for_caller(document: Document) -> Document:
     """Return the document for the caller, copying it if it is a buffered write."""
-    return None if state.document is None else _copied(state.document)
-
-
-def _copied(document: Document) -> Document:
     if document.created is not None:
         return document
     return Document(document.id, copied(document.to_dict()))._as_version(document.version)
 
 
-def _matches(state: _State, compiled: Filter) -> bool:
-    document = state.document
-    return document is not None and compiled.matches({**document.fields, ID: document.id})
+def _matches(document: Document | None, compiled: Filter) -> bool:
+    if document is None:
+        return False
+    # The caller may have modified `fields` of a document that it has read.
+    fields = document.fields if document.created is None else document.to_dict()
+    return compiled.matches({**fields, ID: document.id})

@@ -109,6 +109,14 @@ class EmbeddedBackend(Backend):
     def closed(self) -> bool:
         return self.engine.closed
 
+    @property
+    def transaction_engine(self) -> Engine | None:
+        """The engine in which transactions may run, bypassing `validate` and `apply`.
+
+        A subclass has none by default, because it may override these methods.
+        """
+        return self.engine if type(self) is EmbeddedBackend else None
+
     def close(self) -> None:
         for server in list(self.admin.servers):
             server.close()

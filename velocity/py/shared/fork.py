@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable
 from typing import Any
 
-from velocity._core.engine import detect_fork
+from velocity._core.engine import Engine, detect_fork
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
@@ -60,6 +60,10 @@ class OwnerBackend(EmbeddedBackend):
         self._leave = service.leave_with(self.engine)
         self._pid, self._lock = os.getpid(), native_lock()
         self._client: SharedBackend | None = None
+
+    @property
+    def transaction_engine(self) -> Engine:
+        return self.engine  # in a forked child, the core declines each call
 
     def close(self) -> None:
         super().close()

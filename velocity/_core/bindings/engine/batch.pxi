@@ -28,7 +28,7 @@ cdef class _Batch:
 
     cdef Engine engine
     cdef vel_buffer writes, bodies  # vel_write; bodies (`body` is an offset until commit)
-    cdef list ids                   # keeps the id bytes alive
+    cdef list ids                   # keeps the id bytes, and any other objects, alive
     cdef uint64_t seq               # sequence number of the frame, once applied
 
     def __cinit__(self, Engine engine):
@@ -49,18 +49,26 @@ cdef class _Batch:
                         object ttl) except NULL:
         cdef vel_write *w = self._begin(c, id, kind, require)
         if kind == WRITE_PUT or kind == WRITE_MERGE:
-            document_encode(c, id, fields, &self.bodies)
+            self._add_fields(c, id, fields)
         elif kind == WRITE_EDIT:
-            self._add_bytes(fields)
+            self._add_bytes(<const uint8_t *><const char *>fields, len(fields))
         if ttl is not None:
             w.expiry = expiry_of(ttl, 0)   # relative to the commit time
         return self._end(w)
 
-    cdef int _add_bytes(self, bytes body) except -1:
-        if buffer_reserve(&self.bodies, len(body)):
+    cdef inline int _add_fields(self, CollectionBase c, object id, object fields) except -1:
+        cdef Document d
+        if type(fields) is Document:
+            d = <Document>fields
+            if d._record != NULL and d._fields == NULL and d._names == c.c.names:
+                return self._add_bytes(d._record + d._body_at, d._body_size)
+        return document_encode(c, id, fields, &self.bodies)
+
+    cdef int _add_bytes(self, const uint8_t *body, size_t size) except -1:
+        if buffer_reserve(&self.bodies, size):
             raise MemoryError()
-        memcpy(self.bodies.data + self.bodies.size, <const char *>body, len(body))
-        self.bodies.size += len(body)
+        memcpy(self.bodies.data + self.bodies.size, body, size)
+        self.bodies.size += size
         return 0
 
     cdef vel_write *add_inline(self, CollectionBase c, object id, int kind, int require,
@@ -257,7 +265,7 @@ cdef int raise_mismatch(vel_write *w, int unmet) except -1:
     return raise_unmet(text_of(w.collection.name), id, unmet)
 
 
-cdef int raise_unmet(str name, object id, int unmet) except -1:
+cpdef int raise_unmet(str name, object id, int unmet) except -1:
     """Raise the exception for an unmet precondition on document `id` of collection `name`."""
     if unmet == UNMET_PRESENT:
         raise DuplicateKeyError(
