@@ -8,7 +8,9 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.language.aggregate.equality_join import EqualityJoin, Joined, foreign_keys
+from velocity._core.limits import checked, held
+from velocity.py.language.aggregate.equality_join import EqualityJoin, FieldKeys, foreign_keys
+from velocity.py.language.aggregate.expression_join import ExpressionKeys, equalities_of
 from velocity.py.language.aggregate.registry import (
     Context,
     Stage,
@@ -17,6 +19,7 @@ from velocity.py.language.aggregate.registry import (
     stage,
 )
 from velocity.py.language.aggregate.stages import checked_count
+from velocity.py.language.expressions.registry import Scope
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -27,6 +30,8 @@ from velocity.py.language.expressions.values import (
     with_value,
 )
 from velocity.py.values.ordering import order_key
+
+Joined = Iterator[tuple[Fields, Iterable[Fields]]]  # each local document with its matches
 
 
 @stage("$facet", "{name: pipeline, ...}")
@@ -43,8 +48,10 @@ def _facet(context: Context, spec: Any) -> Stage:
     }
 
     def facet(documents: Iterable[Fields]) -> Iterator[Fields]:
-        everything = list(documents)
-        yield {name: list(run_stages(stages, everything)) for name, stages in pipelines.items()}
+        everything = list(held(documents))
+        yield {
+            name: list(held(run_stages(stages, everything))) for name, stages in pipelines.items()
+        }
 
     return facet
 
@@ -114,7 +121,10 @@ class Lookup:
             scope=self._scope,
             within="$lookup",
         )
-        self._stages = compile_stages(inner, fields.get("pipeline", []))
+        pipeline = fields.get("pipeline", [])
+        self._stages = compile_stages(inner, pipeline)
+        self._compiler = inner.compiler
+        self._equalities = equalities_of(pipeline, inner.compiler.variables) if self._name else []
 
     def _variables(self, context: Context, spec: Any) -> dict[str, Any]:
         inner = context.at("let").compiler
@@ -125,26 +135,53 @@ class Lookup:
         rest = iter(documents)
         first = next(rest, None)
         if first is not None:  # without input, the other collection is not read
-            for document, matches in self._joined(chain([first], rest)):
-                yield with_value(document, self._as, list(matches))
+            for document, matches in checked(self._joined(chain([first], rest))):
+                yield with_value(document, self._as, list(held(matches)))
 
     def _joined(self, documents: Iterable[Fields]) -> Joined:
-        if not self._let and self._paths is None:
-            self._scope.update(self._outer)
-            return zip(documents, repeat(list(self._database.documents(self._name, self._stages))))
-        joined: Joined
-        if self._paths is None:
-            joined = zip(documents, repeat(list(self._database.documents(self._name, []))))
+        if self._paths is not None:
+            join = EqualityJoin(self._database, self._name, FieldKeys(*self._paths))
+            if not self._stages:
+                return join.joined(documents)
+            return (
+                (document, self._run(self._scope_of(document), matches))
+                for document, matches in join.joined(documents)
+            )
+        if self._let:
+            rows = ((document, self._scope_of(document)) for document in documents)
+            return (
+                (document, self._run(scope, candidates))
+                for (document, scope), candidates in self._candidates(rows)
+            )
+        if self._outer and self._equalities:  # one result for all documents
+            [(_, candidates)] = self._candidates([({}, self._outer)])
+            found = self._run(self._outer, candidates)
         else:
-            joined = EqualityJoin(self._database, self._name, *self._paths).joined(documents)
-        return self._through_pipeline(joined) if self._stages else joined
-
-    def _through_pipeline(self, joined: Joined) -> Joined:
-        for document, matches in joined:
             self._scope.update(self._outer)
-            for name, value in self._let.items():
-                self._scope[name] = value(document, self._outer)
-            yield document, run_stages(self._stages, matches)
+            found = self._database.documents(self._name, self._stages)
+        return zip(documents, repeat(list(held(found))))
+
+    def _scope_of(self, document: Fields) -> Scope:
+        own = {name: value(document, self._outer) for name, value in self._let.items()}
+        return {**self._outer, **own}
+
+    def _run(self, scope: Scope, documents: Iterable[Fields]) -> Iterable[Fields]:
+        """Run the pipeline. Its results must be read before the next call."""
+        self._scope.update(scope)
+        return run_stages(self._stages, checked(documents))
+
+    def _candidates(
+        self, rows: Iterable[tuple[Fields, Scope]]
+    ) -> Iterator[tuple[tuple[Fields, Scope], list[Fields]]]:
+        """Pair each document and its variables with the foreign documents that may match."""
+        database, name = self._database, self._name
+        if not self._equalities:
+            return zip(rows, repeat(list(held(database.documents(name, [])))))
+        # An equality with a variable is more selective than one with a constant.
+        by_use = sorted(self._equalities, key=lambda each: "$$" not in str(each[1]))
+        path = next((path for path, _ in by_use if database.is_indexed(name, path)), by_use[0][0])
+        keys = ExpressionKeys(self._compiler, self._equalities, path)
+        return EqualityJoin(database, name, keys).joined(rows)
 
 
 @stage(
@@ -185,9 +222,10 @@ class GraphLookup:
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         found: list[Fields] = []
         by_value: dict[bytes, list[int]] | None = None
-        for document in documents:
+        for document in checked(documents):
             if by_value is None:
-                found = list(filter(self._matches, self._database.documents(self._name, [])))
+                everything = self._database.documents(self._name, [])
+                found = list(held(filter(self._matches, checked(everything))))
                 by_value = {}
                 for at, each in enumerate(found):
                     for key in foreign_keys(each, self._to, missing=False):
