@@ -1,6 +1,6 @@
 /* fileio.c: see fileio.h. */
 #ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* fallocate */
+#define _GNU_SOURCE /* fallocate, statx */
 #endif
 #include "log/fileio.h"
 
@@ -285,6 +285,18 @@ vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error)
         return file_fail(error, errno, path, "get the file size");
     *size = (uint64_t)st.st_size;
     return VEL_OK;
+}
+
+/* After a file's times were queried, Linux 6.13 and later give it a new modification time at the
+ * next write, so that the next sync may have to write the inode. statx can omit the times. */
+bool file_is_unlinked(int fd) {
+#ifdef STATX_NLINK
+    struct statx links;
+    if (!statx(fd, "", AT_EMPTY_PATH, STATX_NLINK, &links) && links.stx_mask & STATX_NLINK)
+        return !links.stx_nlink;
+#endif
+    struct stat st;
+    return !fstat(fd, &st) && !st.st_nlink;
 }
 
 vel_status file_rename(const vel_directory *in, const char *from, const char *to,

@@ -59,6 +59,8 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
 uint64_t file_system_free(int fd);
 vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *error);
 vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error);
+/* Whether an open file has been removed from its directory. False if that is unknown. */
+bool file_is_unlinked(int fd);
 vel_status file_rename(const vel_directory *in, const char *from, const char *to,
                        vel_error *error);
 /* Returns VEL_OK if the file does not exist. */

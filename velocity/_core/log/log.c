@@ -2,7 +2,6 @@
 #include "log/log.h"
 
 #include <sys/mman.h>
-#include <sys/stat.h>
 
 #include "base/report.h"
 #include "log/manifest.h"
@@ -209,8 +208,7 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
 
 /* Syncing an unlinked file succeeds, but its data is lost, so check the link count. */
 static vel_status check_linked(const vel_segment *s, vel_error *error) {
-    struct stat st;
-    if (fstat(s->fd, &st) < 0 || st.st_nlink) return VEL_OK;
+    if (!file_is_unlinked(s->fd)) return VEL_OK;
     return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0, REMOVED);
 }
 
