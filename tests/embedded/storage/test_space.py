@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+import velocity
 from support.waiting import eventually
 
 pytestmark = pytest.mark.needs("directory", "unshared")
@@ -13,10 +14,10 @@ pytestmark = pytest.mark.needs("directory", "unshared")
 COUNT = 40_000
 
 
-def disk(directory):
+def disk(directory, pattern="*"):
     """Return the allocated bytes, including preallocated space."""
     total = 0
-    for path in directory.iterdir():
+    for path in directory.glob(pattern):
         try:
             total += path.stat().st_blocks * 512
         except FileNotFoundError:  # compaction removed it first
@@ -41,13 +42,67 @@ def test_disk_usage_tracks_live_data(durable, order):
             users.put_many((f"u{n}", fields(n, revision)) for n in numbers)
     live = db.stats().live_bytes
     assert live > 2_000_000
-    eventually(lambda: disk(durable.path) <= 1.6 * live)
+    # Wherever the last pass fell, at most a quarter of the log is garbage. The runs may hold the
+    # keydir, which is a fifth of the live bytes, up to three times.
+    eventually(lambda: disk(durable.path, "*.seg") <= 1.4 * live)
+    eventually(lambda: disk(durable.path) - disk(durable.path, "*.seg") <= 0.6 * live)
     users.delete_many([f"u{n}" for n in range(COUNT) if n % 10])
     live = db.stats().live_bytes
     assert live < 400_000
     eventually(lambda: disk(durable.path) <= 1.6 * live + 65_536)
     db = durable.reopen()
     assert len(db["users"]) == COUNT // 10
+
+
+def test_compact_compresses_a_log_without_garbage(durable, small_segments):
+    db = durable.open()
+    users = db.create_collection("users")
+    expected = {f"u{n}": fields(n, 0) for n in range(3000)}
+    for batch in zip(*[iter(expected.items())] * 100):
+        users.put_many(batch)
+    assert db.compact() > 0
+    assert sum(path.stat().st_size for path in segments(durable)) < 0.5 * db.stats().live_bytes
+    files = segments(durable)
+    assert db.compact() == 0 and segments(durable) == files
+    users = durable.reopen()["users"]
+    assert {id: users[id].fields for id in expected} == expected
+
+
+def test_compact_keeps_the_changes_that_a_stream_has_not_read(durable, small_segments):
+    db = durable.open()
+    users = db.create_collection("users")
+    for n in range(500):
+        users.put(f"old{n}", fields(n, 0))
+    with users.watch() as stream:
+        for n in range(500):
+            users.put(f"u{n}", fields(n, 0))
+        assert db.compact() > 0
+        assert [stream.next(timeout=0).id for _ in range(500)] == [f"u{n}" for n in range(500)]
+    with pytest.raises(velocity.HistoryLostError):
+        users.watch(since=0)
+
+
+@pytest.mark.slow
+def test_only_old_history_is_compressed_in_the_background(tmp_path):
+    mebibyte, text = 1 << 20, "x" * (1 << 20)
+    with velocity.open(tmp_path, storage_mode="persistent", flush_interval=0.01) as db:
+        blobs = db.create_collection("blobs")
+        with blobs.watch() as stream:
+            for n in range(300):
+                blobs.put(str(n), {"text": text})
+            db.flush()
+            events = [stream.next(timeout=0).sequence for _ in range(300)]
+        blobs.put("last", {})
+        eventually(lambda: disk(tmp_path, "*.seg") < 285 * mebibyte)
+        with blobs.watch(since=events[-256]) as recent:
+            assert recent.next(timeout=0).sequence == events[-255]
+        with pytest.raises(velocity.HistoryLostError):
+            blobs.watch(since=events[0])
+        assert blobs["0"]["text"] == text and db.health().ok
+
+
+def segments(store):
+    return sorted(store.path.glob("*.seg"))
 
 
 def test_empty_database_uses_almost_no_space(durable):

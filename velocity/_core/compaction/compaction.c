@@ -7,6 +7,9 @@
  * a dead record with its id. It is dropped once every older segment either has no dead puts or was
  * cleaned after the tombstone was written.
  *
+ * Every output is compressed. A segment without garbage is rewritten for that reason alone by
+ * COMPACT_PLAIN and COMPACT_OLD. This happens once, and is not an error if the disk is too full.
+ *
  * A rewrite takes these steps in order:
  *   1. Write and sync the output.
  *   2. Sync the log. The writes that made records dead must be durable before those records are
@@ -35,6 +38,7 @@
 #define DELAY_MIN ((int64_t)1000000000)       /* ns of backoff; doubles with each failure */
 #define DELAY_MAX (16 * DELAY_MIN)
 #define REREAD_DELAY (3 * DELAY_MIN)          /* after a read error; passes skip the segment */
+#define COMPRESS_DELAY (60 * DELAY_MIN)       /* after a COMPACT_OLD pass has failed */
 #define YIELD_POLL_US 100                     /* interval of polling for catalog_waiters */
 #define YIELD_POLLS 100                       /* polls before the pass resumes anyway */
 #define MERGES_AT_OPEN 128                    /* see compaction_begin */
@@ -294,7 +298,7 @@ static vel_status compact_pass(compaction *k) {
     if (e->log.obsolete_bytes) status = obsolete_remove(e, &k->reclaimed, k->error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
-    k->picker.held = changes_held(e);
+    compaction_hold(&k->picker);
     if (compaction_should_roll(&k->picker)) log_roll(&e->log);
     compaction_pick(&k->picker);
     pthread_mutex_unlock(&e->commit_lock);
@@ -307,7 +311,7 @@ static vel_status compact_pass(compaction *k) {
         int64_t passed = e->stamps.last - (e->options.deterministic && e->stamps.last);
         if (k->started_stamp > passed) k->started_stamp = passed;
         k->stamp_steps = e->stamps.steps;
-        k->picker.held = changes_held(e);
+        compaction_hold(&k->picker);
         uint32_t count = e->log.count;
         uint32_t end = position < count ? compaction_inputs_end(&k->picker, position) : count;
         pthread_mutex_unlock(&e->commit_lock);
@@ -320,9 +324,11 @@ static vel_status compact_pass(compaction *k) {
         k->last = end;
         status = compact_inputs(k);
         yield_catalog_lock(e);
+        if (k->picker.extent == COMPACT_OLD) break;  /* garbage must not wait for a long pass */
         bool corrupt = status == VEL_E_CORRUPT;
         if (corrupt || k->no_space) {
-            if (!skipped.status) skipped = *k->error;
+            if (!skipped.status && (corrupt || k->picker.extent != COMPACT_PLAIN))
+                skipped = *k->error;
             status = VEL_OK;
         }
         if (!corrupt) position = k->last;  /* else retry without the corrupt segment */
@@ -366,6 +372,17 @@ static void record_pass(const compaction *k, vel_status status) {
     pthread_mutex_unlock(&e->commit_lock);
 }
 
+/* The database is healthy without background compression, so only corruption is reported. The
+ * backoff of a failed pass for garbage stays in effect. */
+static void record_compression(const compaction *k, vel_status status) {
+    vel_engine *e = k->e;
+    pthread_mutex_lock(&e->commit_lock);
+    if (status) e->compression_next = clock_monotonic_ns() + COMPRESS_DELAY;
+    bool records = !e->compaction_unfinished && (!status || status == VEL_E_CORRUPT);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (records) record_pass(k, status);
+}
+
 void compaction_retry(vel_engine *e) {
     int64_t now = clock_monotonic_ns();
     bool later = false;
@@ -405,17 +422,24 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     vel_status status = engine_enter(e);
     if (status) return status;
     compaction k = {.e = e, .picker = {.e = e, .extent = extent}, .error = error};
+    k.picker.compress = extent == COMPACT_ALL;
+    bool for_garbage = extent != COMPACT_OLD;  /* writers on a full disk wait for such a pass */
     error_begin(error);
     pthread_mutex_lock(&e->compaction_lock);
     pthread_mutex_lock(&e->catalog_lock);
     k.picker.pass = e->compaction_count + 1;
-    background_notify_pass(e, PASS_BEGINS);
+    if (for_garbage) background_notify_pass(e, PASS_BEGINS);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = compact_pass(&k);
+    if (!status && k.picker.compress) {
+        k.picker.extent = COMPACT_PLAIN;
+        status = compact_pass(&k);
+    }
     if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
-    record_pass(&k, status);
-    background_notify_pass(e, PASS_ENDS);
+    if (for_garbage) record_pass(&k, status);
+    else record_compression(&k, status);
+    if (for_garbage) background_notify_pass(e, PASS_ENDS);
     pthread_mutex_unlock(&e->catalog_lock);
     pthread_mutex_unlock(&e->compaction_lock);
     background_wake_flusher(e);  /* the runs and the run manifest need a checkpoint */

@@ -1,4 +1,5 @@
-/* compaction.h: rewrites log segments to reclaim the space of overwritten and deleted records.
+/* compaction.h: rewrites log segments to reclaim the space of overwritten and deleted records,
+ * and to compress the others.
  *
  * Threads: one compaction pass runs at a time. Functions take the locks they need, unless noted.
  */
@@ -7,14 +8,18 @@
 
 #include "db/engine.h"
 
-/* Run a compaction pass. COMPACT_SMALL merges small adjacent segments. COMPACT_WORTHWHILE also
- * rewrites segments with enough garbage, and COMPACT_ALL those with any. *reclaimed is set to the
- * bytes reclaimed. Call without the GIL.
- */
-typedef enum { COMPACT_SMALL, COMPACT_WORTHWHILE, COMPACT_ALL } compact_extent;
+typedef enum {
+    COMPACT_SMALL,        /* merge small adjacent segments */
+    COMPACT_WORTHWHILE,   /* also rewrite the segments with enough garbage */
+    COMPACT_ALL,          /* also rewrite those with any garbage, then continue as COMPACT_PLAIN */
+    COMPACT_PLAIN,        /* only compress the segments that no feed reader has yet to read */
+    COMPACT_OLD           /* likewise, but only one, and not the last CHANGES_HELD_MAX of the log */
+} compact_extent;
+/* Run a compaction pass. *reclaimed is set to the bytes reclaimed. Call without the GIL. */
 vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
                           vel_error *error);
 bool compaction_is_worthwhile(vel_engine *e);  /* requires commit_lock */
+bool compaction_should_compress(vel_engine *e);  /* is COMPACT_OLD due? Requires commit_lock */
 void compaction_begin(vel_engine *e);  /* call right after the engine is opened */
 /* Start a pass in the background if an earlier one failed and its backoff has elapsed. Schedules
  * another call (background_retry_later) while a retry is pending. Takes commit_lock. */

@@ -41,6 +41,39 @@ bool compaction_is_worthwhile(vel_engine *e) {
            compaction_merges(&e->log) > MERGES_MAX || e->log.obsolete_bytes;
 }
 
+/* The last frame that is followed by CHANGES_HELD_MAX of sealed or active segments; 0: none. Later
+ * frames stay uncompressed even without a reader, because one may resume there. */
+static uint64_t last_old_seq(const vel_log *log) {
+    uint64_t bytes = 0;
+    for (uint32_t i = log->count; i-- > 1;)
+        if ((bytes += log->list[i]->tail) >= CHANGES_HELD_MAX) return log->list[i - 1]->last_seq;
+    return 0;
+}
+
+static bool is_compressible(const vel_segment *s) {
+    return s->sealed && !s->corrupt && !segment_kind_compressed(s->kind);
+}
+
+bool compaction_should_compress(vel_engine *e) {
+    engine_requires_lock(e);
+    if (e->options.read_only || e->compaction_unfinished || atomic_get_relaxed(&e->log.failed))
+        return false;
+    uint64_t old = last_old_seq(&e->log);
+    for (uint32_t i = 0; old && i < e->log.count && e->log.list[i]->last_seq <= old; i++) {
+        const vel_segment *s = e->log.list[i];
+        if (is_compressible(s))
+            return clock_monotonic_ns() >= e->compression_next && s->last_seq <= changes_unread(e);
+    }
+    return false;
+}
+
+void compaction_hold(compaction_picker *c) {
+    engine_requires_lock(c->e);
+    c->held = compaction_only_compresses(c) ? changes_unread(c->e) : changes_held(c->e);
+    uint64_t limit = c->extent == COMPACT_OLD ? last_old_seq(&c->e->log) : UINT64_MAX;
+    if (c->held > limit) c->held = limit;
+}
+
 bool compaction_older_clean(const vel_engine *e, uint32_t position, int64_t stamp) {
     engine_requires_lock(e);
     for (uint32_t i = 0; i < position; i++) {
@@ -54,7 +87,7 @@ bool compaction_should_roll(const compaction_picker *c) {
     engine_requires_lock(c->e);
     const vel_log *log = &c->e->log;
     if (!log->active || log->seq > c->held) return false;
-    if (c->extent == COMPACT_ALL) return garbage_of(log->active) > 0;
+    if (c->extent == COMPACT_ALL) return c->compress || garbage_of(log->active) > 0;
     /* Not after a failure, or each retry would leave one more file. */
     return c->extent == COMPACT_WORTHWHILE && !c->e->compaction_delay &&
            garbage_of(log->active) * 4 > log->active->tail;
@@ -102,6 +135,8 @@ uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position) {
     uint64_t size = log_segment_size(log), merged = log_merged_size(log), bytes = 0;
     uint32_t end = position;
     bool any = false;
+    if (compaction_only_compresses(c))
+        return position + (is_compressible(log->list[end]) && log->list[end]->last_seq <= c->held);
     if (size > SEGMENT_SIZE_MAX / 2) size = SEGMENT_SIZE_MAX / 2;
     for (; end < log->count && is_eligible(c, log->list[end]); end++) {
         bool garbage = is_worthwhile(c, end);

@@ -11,8 +11,14 @@ typedef struct {
     uint64_t held;            /* later frames are retained for feed readers */
     compact_extent extent;    /* COMPACT_ALL: any garbage counts */
     bool merge;               /* also merge small adjacent segments that have no garbage */
+    bool compress;            /* a COMPACT_PLAIN pass follows */
 } compaction_picker;
 
+VEL_INLINE bool compaction_only_compresses(const compaction_picker *c) {
+    return c->extent == COMPACT_PLAIN || c->extent == COMPACT_OLD;
+}
+/* Update `held`. */
+void compaction_hold(compaction_picker *c);
 /* Whether to roll the active segment early, since only a sealed segment can be rewritten. */
 bool compaction_should_roll(const compaction_picker *c);
 /* Whether list[position] can be removed without keeping any of its records. */

@@ -116,6 +116,18 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
     return status;
 }
 
+/* The lowest position of a reader or a pin that is at least `reach`; UINT64_MAX: none. */
+static uint64_t lowest_position(const vel_engine *e, uint64_t reach) {
+    engine_requires_lock(e);
+    uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
+    for (const vel_changes *r = e->changes; r; r = r->next) {
+        if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
+        uint64_t seq = atomic_get_acquire(&r->seq);
+        if (seq >= reach && seq < held) held = seq;
+    }
+    return held;
+}
+
 uint64_t changes_held(const vel_engine *e) {
     engine_requires_lock(e);
     const vel_log *log = &e->log;
@@ -124,13 +136,12 @@ uint64_t changes_held(const vel_engine *e) {
         if ((bytes += log->list[i]->tail) > CHANGES_HELD_MAX) break;
         reach = log->list[i]->base_seq - 1;
     }
-    uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
-    for (const vel_changes *r = e->changes; r; r = r->next) {
-        if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
-        uint64_t seq = atomic_get_acquire(&r->seq);
-        if (seq >= reach && seq < held) held = seq;
-    }
-    return held;
+    return lowest_position(e, reach);
+}
+
+uint64_t changes_unread(const vel_engine *e) {
+    engine_requires_lock(e);
+    return lowest_position(e, 0);
 }
 
 /* --- reading the log -------------------------------------------------------------------------- */

@@ -94,6 +94,8 @@ void changes_close(vel_changes *r);
 /* The sequence number after which frames are retained for readers, including those in other
  * processes (log/pins.h); UINT64_MAX if there are none. Requires commit_lock and a directory. */
 uint64_t changes_held(const vel_engine *e);
+/* Like changes_held, including the readers that lag by more than CHANGES_HELD_MAX. */
+uint64_t changes_unread(const vel_engine *e);
 
 /* changes_ring.c; all require commit_lock. */
 vel_status ring_open(vel_change_ring *r, vel_engine *e);

@@ -31,6 +31,10 @@ void background_wake_compactor(vel_engine *e) {
     wake(e, &e->compaction_requested, &e->compactor_wake, &e->compactor_started);
 }
 
+void background_request_compression(vel_engine *e) {
+    wake(e, &e->compression_requested, &e->compactor_wake, &e->compactor_started);
+}
+
 void background_wake_preallocator(vel_engine *e) {
     wake(e, &e->preallocation_requested, &e->preallocator_wake, &e->preallocator_started);
 }

@@ -76,9 +76,11 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     bool worthwhile = e->directory && compaction_is_worthwhile(e);
+    bool compresses = e->directory && !worthwhile && compaction_should_compress(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
     if (worthwhile) background_wake_compactor(e);
+    if (compresses) background_request_compression(e);
     if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
 }
@@ -110,9 +112,10 @@ static void *compactor_main(void *argument) {
     vel_error error;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !e->compaction_requested)
+        while (!e->stop && !e->compaction_requested && !e->compression_requested)
             pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
-        e->compaction_requested = false;
+        compact_extent extent = e->compaction_requested ? COMPACT_WORTHWHILE : COMPACT_OLD;
+        e->compaction_requested = e->compression_requested = false;
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
@@ -121,12 +124,13 @@ static void *compactor_main(void *argument) {
         do {
             int64_t begun = clock_monotonic_ns();
             /* The message of a failure is kept for the health checks. */
-            vel_status status = engine_compact(e, COMPACT_WORTHWHILE, &reclaimed, &error);
+            vel_status status = engine_compact(e, extent, &reclaimed, &error);
             compactor_throttle(e, clock_monotonic_ns() - begun);
             pthread_mutex_lock(&e->commit_lock);
             again = !status && reclaimed && compaction_is_worthwhile(e) &&
                     !atomic_get_relaxed(&e->closing);
             pthread_mutex_unlock(&e->commit_lock);
+            extent = COMPACT_WORTHWHILE;
         } while (again);
     }
 }
@@ -203,7 +207,7 @@ static void *preallocator_main(void *argument) {
  * that fails to start is retried on its next request. Requires wake_lock. */
 static void start_requested(vel_engine *e) {
     if (e->stop) return;
-    if (e->compaction_requested && !e->compactor_started) {
+    if ((e->compaction_requested || e->compression_requested) && !e->compactor_started) {
         e->compactor_started = !thread_start(&e->compactor, compactor_main, e);
         if (!e->compactor_started) {  /* release the writers that wait for a pass */
             e->passes_ended = ++e->passes_begun;

@@ -452,9 +452,10 @@ class VelocityDB:
 
     @intercepted
     def compact(self) -> int:
-        """Rewrite all log files that contain garbage, and return the number of bytes reclaimed.
+        """Remove all garbage from the log, compress it, and return the number of bytes reclaimed.
 
-        Compaction also runs automatically in the background.
+        This discards the history for `watch(since=...)`, except for changes that an open stream has
+        yet to read. Compaction also runs automatically in the background.
         """
         return self._backend.admin.compact()
 
