@@ -225,3 +225,44 @@ def test_search_works_after_the_directory_is_deleted(persistent):
     with pytest.raises(StorageError):
         db.close()
     assert not persistent.path.exists()
+
+
+@pytest.fixture
+def deletes(monkeypatch):
+    """Lower the limit on buffered deletes, and return a list of their number at each commit."""
+    counts = []
+    commit = SearchIndex._apply_deletes
+
+    def counted(self):
+        counts.append(self._deletes)
+        commit(self)
+
+    monkeypatch.setattr(SearchIndex, "_apply_deletes", counted)
+    monkeypatch.setattr("velocity.py.embedded.search.index.DELETES_MAX", 300)
+    return counts
+
+
+def test_buffered_deletes_are_bounded(builds, deletes, durable):
+    articles = fill(durable.open(), 1000)
+    assert len(found(articles, "word1", limit=1000)) == 100
+    assert deletes == [0]
+    articles.put_many((f"a{n}", {"title": "changed"}) for n in range(1000))
+    assert len(found(articles, "changed word1", limit=2000)) == 1000
+    assert sum(deletes) == 1000 and max(deletes) < 600
+    assert len(found(durable.reopen()["articles"], "changed", limit=2000)) == 1000
+    assert len(builds) == 1
+
+
+def test_document_written_during_a_build_is_indexed_once(deletes, durable, monkeypatch):
+    articles = fill(durable.open(), 1000)
+    add = SearchIndex._add
+
+    def add_and_write(self, document):
+        add(self, document)
+        if document.id == "a1":
+            articles.put("a999", {"title": "changed"})
+
+    monkeypatch.setattr(SearchIndex, "_add", add_and_write)
+    monkeypatch.setattr("velocity.py.embedded.search.index.FEED_INTERVAL", 10)
+    assert found(articles, "changed") == ["a999"]
+    assert max(deletes) == 300

@@ -8,7 +8,7 @@ collection. Any thread may search, but searches of one collection are serialized
 from __future__ import annotations
 
 import errno
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -35,6 +35,7 @@ HEAP = 32 << 20  # bytes that the index writer buffers before it writes a segmen
 TOKEN_MAX = 255  # bytes; longer words are not indexed
 PAGE = 64  # hits fetched in the first round
 FEED_INTERVAL = 1000  # documents indexed during a build between two reads of the change feed
+DELETES_MAX = 16_384  # between commits; tantivy buffers 1 KB for each, in addition to HEAP
 TOKENIZER = "words"
 
 Fields = str | Iterable[str] | Mapping[str, float]
@@ -69,6 +70,7 @@ class SearchIndex:
         self._reader: ChangeReader | None = None
         self._searching = False
         self._dirty = False  # there are uncommitted changes
+        self._deletes = 0  # since the last commit
         self._durable = False  # STATE may record the committed sequence
         self._sequence = 0  # the last committed sequence
 
@@ -156,7 +158,7 @@ class SearchIndex:
         if self._reader is None:
             self._open()
         try:
-            self._follow()
+            self._follow(self._commit)
         except HistoryLostError:
             self._build()
             return
@@ -186,7 +188,7 @@ class SearchIndex:
         self._index = self._tantivy.Index(self._schema, path)
         self._index.register_tokenizer(TOKENIZER, self._analyzer)
         self._writer = self._index.writer(HEAP, 1)
-        self._dirty = False
+        self._dirty, self._deletes = False, 0
 
     def _build(self) -> None:
         """Rebuild the index from all documents."""
@@ -204,18 +206,26 @@ class SearchIndex:
         self._reader = reader
         try:
             for number, document in enumerate(Scan(self._collection, b"", None)):
-                self._put(document.id, document)
+                if self._dirty:  # the feed may have delivered it already
+                    self._put(document.id, document)
+                else:
+                    self._add(document)
+                if self._deletes >= DELETES_MAX:
+                    self._apply_deletes()
                 # Read the feed before it discards concurrent changes.
                 if number % FEED_INTERVAL == FEED_INTERVAL - 1:
-                    self._follow()
-            self._follow()
+                    self._follow(self._apply_deletes)
+            self._follow(self._apply_deletes)
             self._commit()
         except BaseException:
             self._reader = None  # the index is incomplete
             raise
 
-    def _follow(self) -> None:
-        """Index the changes up to the current sequence. Concurrent writes may never end."""
+    def _follow(self, commit: Callable[[], None]) -> None:
+        """Index the changes up to the current sequence. Concurrent writes may never end.
+
+        Calls `commit` whenever the buffered deletes have reached their limit.
+        """
         assert self._reader is not None
         until = ChangeReader(self._collection).sequence
         while self._reader.sequence < until and self._reader.read():
@@ -223,10 +233,13 @@ class SearchIndex:
             last = {id: document for _, id, document, *_ in self._reader}
             for id, document in last.items():
                 self._put(id, document)
+            if self._deletes >= DELETES_MAX:
+                commit()
 
     def _put(self, id: str, document: Document | None) -> None:
         """Replace the indexed terms of a document."""
         self._writer.delete_documents_by_term("id", id)
+        self._deletes += 1
         if document is not None:
             self._add(document)
 
@@ -237,6 +250,11 @@ class SearchIndex:
             for text in field_texts(document.get(name)):
                 entry.add_text(at, text)
         self._writer.add_document(entry)
+
+    def _apply_deletes(self) -> None:
+        """Commit without STATE, so that an incomplete index is never opened."""
+        self._writer.commit()
+        self._deletes = 0
 
     def _commit(self) -> None:
         """Make the changes searchable, and write STATE once the log is durable up to them."""
@@ -249,7 +267,7 @@ class SearchIndex:
                 self._durable = True
             except StorageError:
                 self._files.invalidate()  # it must not keep writes that a power failure can lose
-        self._writer.commit()
+        self._apply_deletes()
         self._index.reload()
         self._dirty = False
         if self._files is not None and self._durable:
