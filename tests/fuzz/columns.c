@@ -5,7 +5,7 @@
  * separate slice, the second and the first again.
  */
 #include "documents.h"
-#include "eval/column.h"
+#include "eval/nested_column.h"
 #include "value/value_parts.h"
 
 #define ROWS 3u
@@ -69,6 +69,26 @@ static void check_column(const vel_columns *x, const vel_column *c,
     check_characters(c);
 }
 
+/* The buffers of a node have the sizes that Arrow will assume. */
+static void check_node(const nested_node *n, size_t count) {
+    CHECK(n->count == count && n->valid.size == (n->kind == KIND_NULL ? 0 : count));
+    if (n->kind == KIND_STRING || n->kind == KIND_BYTES || n->kind == KIND_LIST) {
+        CHECK(n->values.size == 4 * (count + 1));
+        count = load_u32(n->values.data + 4 * count);
+        CHECK(n->kind == KIND_LIST || count == n->text.size);
+    } else if (n->kind != KIND_NULL && n->kind != KIND_OBJECT) {
+        CHECK(n->values.size == (n->kind == KIND_BOOL ? count : 8 * count));
+    }
+    for (uint32_t i = 0; i < n->child_count; i++) check_node(&n->children[i], count);
+}
+
+static void check_nested(const vel_column *c, const vel_names *names) {
+    nested_node root = {0};
+    if ((c->met & ~(uint32_t)COLUMN_NULL) != COLUMN_OTHER) return;
+    if (!nested_build(c, names, &root)) check_node(&root, ROWS);
+    nested_close(&root);
+}
+
 static bool is_met(const vel_columns *x, const vel_field *f) {
     for (uint32_t i = 0; i < x->count; i++) {
         const vel_column *c = &x->columns[i];
@@ -109,6 +129,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     }
     CHECK(x.rows == ROWS);
     for (uint32_t i = 0; i < x.count; i++) check_column(&x, &x.columns[i], rows);
+    for (uint32_t i = 0; i < x.count; i++) check_nested(&x.columns[i], names);
     check_all_met(&x, &a);
     check_all_met(&x, &b);
     columns_close(&x);

@@ -591,6 +591,9 @@ class BatchApplier:
     ) -> None: ...
     def run(self, calls: Sequence[bytes], state: dict[str, Any], replies: list[Any]) -> None: ...
 
+def nested_column(data: ColumnData) -> tuple[Any, ...] | None:
+    """Return the tree of a column of lists or objects, or None if it has none."""
+
 def put_rows(
     c: CollectionBase, stream: object, id_field: str, keep_id: bool, east_us: int | None
 ) -> int: ...

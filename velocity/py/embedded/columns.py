@@ -14,8 +14,9 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ColumnData, ColumnsBase, Engine, put_rows
+from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column, put_rows
 from velocity._core.errors import QueryError, SchemaError
+from velocity.py.embedded.nested_arrays import bitmap, nested_array
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.extras import missing_extra
@@ -210,10 +211,13 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
     if not kinds:
         return pyarrow.nulls(data.count, pyarrow.large_string() if data.name == ID else None)
     if kinds & ~(INT | FLOAT) and kinds not in (BOOL, STRING, BYTES, TIME):
+        tree = nested_column(data)
+        if tree is not None:
+            return nested_array(numpy, pyarrow, tree)
         return array_of(pyarrow, data.name, data.objects())
     valid = None
     if data.met & NULL:
-        valid = _bits(numpy, pyarrow, numpy.frombuffer(data.types, numpy.uint8) != NULL)
+        valid = bitmap(numpy, pyarrow, numpy.frombuffer(data.types, numpy.uint8) != NULL)
     kind, *buffers = _arrow_layout(numpy, pyarrow, data, kinds)
     return pyarrow.Array.from_buffers(kind, data.count, [valid, *buffers])
 
@@ -251,12 +255,8 @@ def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> lis
         kind = pyarrow.large_string() if kinds == STRING else pyarrow.large_binary()
         return [kind, pyarrow.py_buffer(data.values), pyarrow.py_buffer(data.text)]
     if kinds == BOOL:
-        return [pyarrow.bool_(), _bits(numpy, pyarrow, _values(numpy, data) != 0)]
+        return [pyarrow.bool_(), bitmap(numpy, pyarrow, _values(numpy, data) != 0)]
     if kinds == TIME:
         return [pyarrow.timestamp("us", "UTC"), pyarrow.py_buffer(_values(numpy, data))]
     kind = pyarrow.int64() if kinds == INT else pyarrow.float64()
     return [kind, pyarrow.py_buffer(_numbers(numpy, data, kinds))]
-
-
-def _bits(numpy: Any, pyarrow: Any, flags: Any) -> Any:
-    return pyarrow.py_buffer(numpy.packbits(flags, bitorder="little"))

@@ -1,4 +1,5 @@
-# Import of tables from an Arrow stream. Included by engine.pyx.
+# Conversion between documents and Arrow's layout: the rows of a stream, and nested columns.
+# Included by engine.pyx.
 
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
@@ -148,3 +149,53 @@ cdef int raise_stream(ArrowArrayStream *s) except -1:
         why = s.get_last_error(s)
     reason = text_of(why) if why != NULL else "unknown error"
     raise SchemaError(f"cannot read the Arrow stream: {reason}")
+
+
+cdef extern from "eval/nested_column.h" nogil:
+    ctypedef struct nested_node:
+        int kind
+        size_t count
+        vel_buffer valid, values, text
+        int64_t east_us
+        const uint8_t *name
+        uint32_t name_size
+        nested_node *children
+        uint32_t child_count
+    vel_status nested_build(const vel_column *c, const vel_names *names, nested_node *root)
+    void nested_close(nested_node *root)
+
+
+def nested_column(ColumnData data not None):
+    """Return the tree of a column as described in eval/nested_column.h, or None if it has none.
+
+    A node is (kind, count, valid, values, text, east_us, [(name, child), ...]).
+    """
+    cdef nested_node root
+    cdef vel_column column
+    cdef const vel_names *names = data.collection.c.names
+    cdef vel_status status
+    if data.met & ~COLUMN_NULL != COLUMN_OTHER:
+        return None
+    memset(&root, 0, sizeof(root))
+    memset(&column, 0, sizeof(column))
+    column.types, column.values, column.text = data.types.b, data.values.b, data.text.b
+    try:
+        with nogil:
+            status = nested_build(&column, names, &root)
+        if status == VEL_E_NOMEM:
+            raise MemoryError()
+        return None if status else take_node(&root)
+    finally:
+        nested_close(&root)
+
+
+cdef tuple take_node(nested_node *n):
+    cdef list children = []
+    cdef nested_node *child
+    cdef uint32_t i
+    for i in range(n.child_count):
+        child = &n.children[i]
+        name = PyUnicode_DecodeUTF8(<const char *>child.name, child.name_size, NULL)
+        children.append((name, take_node(child)))
+    return (n.kind, n.count, take_buffer(&n.valid), take_buffer(&n.values), take_buffer(&n.text),
+            n.east_us, children)
