@@ -24,7 +24,8 @@ flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-
 core=(base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
     value_order names record fileio descriptors faults mapped directory segment compressed manifest
     run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
-    group sort rfc3339 schema frame fast_path mailbox spin plain_call value_inline write_codec)
+    group sort rfc3339 schema frame fast_path mailbox spin plain_call value_inline write_codec
+    pattern_compile pattern_search nested_column)
 codec=(pynames pycodec pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then

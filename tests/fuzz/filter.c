@@ -3,7 +3,7 @@
  *
  * Input: u8 count of names, two documents, then conditions until the input ends: u8 filter_op
  * (0x80 is set when negated) and its operands. Values come from the first document, if it is
- * valid.
+ * valid. The entire input is also read as u8 flags, a pattern, a zero byte and a string.
  */
 #include "documents.h"
 #include "eval/filter.h"
@@ -178,8 +178,24 @@ static void check_same(vel_names *names, document *d, uint32_t position) {
     filter_close(&f);
 }
 
+/* The required literal of a pattern only saves time. */
+static void check_pattern(input in) {
+    vel_pattern *p;
+    uint8_t flags = input_byte(&in);
+    const uint8_t *text = in.at;
+    while (text < in.end && *text) text++;
+    size_t length = (size_t)(text - in.at), size = (size_t)(in.end - text);
+    if (pattern_compile(in.at, length, flags, &p)) return;
+    pattern_result found = pattern_search(p, text, size);
+    CHECK(found != PATTERN_MAYBE || !pattern_is_certain(p));
+    p->required.size = 0;
+    if (p->exact && utf8_valid(in.at, length + size)) CHECK(pattern_search(p, text, size) == found);
+    free(p);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     input in = {data, data + size};
+    check_pattern(in);
     uint32_t name_count = input_byte(&in) % NAMES;
     document a = input_document(&in, name_count), b = input_document(&in, name_count);
     vel_names *names = names_make(name_count);

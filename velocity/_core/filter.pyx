@@ -15,9 +15,9 @@ from collections.abc import Mapping
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import plain
 from velocity._core.filter_arguments import (
-    BITS, DOCUMENT_OPERATORS, bits_argument, kind_of, listed, literal_of, mod_argument, operand_of,
-    operators_in, pattern_finder, pattern_in, pattern_parts, size_argument, truth, type_bits,
-    unknown_operator, unknown_top_level_operator,
+    BITS, DOCUMENT_OPERATORS, bits_argument, kind_of, listed, literal_of, mod_argument,
+    native_source, operand_of, operators_in, pattern_finder, pattern_in, pattern_parts,
+    size_argument, truth, type_bits, unknown_operator, unknown_top_level_operator,
 )
 from velocity._core.filter_errors import (
     ArgumentError, LocatedError, inside, of_field, of_operator, on_field,
@@ -26,6 +26,10 @@ from velocity._core.filter_errors import (
 cdef extern from "value/value_order.h" nogil:
     int c_value_order "value_order"(const vel_names *names, const uint8_t *a, const uint8_t *a_end,
                                     const uint8_t *b, const uint8_t *b_end)
+
+cdef extern from "eval/filter.h" nogil:
+    vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text, size_t size,
+                                  uint32_t flags)
 
 cdef extern from "Python.h":
     Py_UCS4 PyUnicode_READ_CHAR(object text, Py_ssize_t at)
@@ -485,6 +489,10 @@ cdef class Filter:
         find = pattern_finder(text, flags, f"$regex{on_field(self._where)}")
         node = self._add(parent, FILTER_TEXT, path)
         self.f.nodes[node].text = self._add_predicate(find)
+        source = native_source(text)
+        if source is not None:
+            self._check(filter_set_pattern(&self.f, node, <const uint8_t *><bytes>source,
+                                           len(source), flags))
         return 0
 
 

@@ -198,6 +198,17 @@ def literal_of(pattern: str, flags: int) -> tuple[bool, str] | None:
     return None if _SPECIAL.search(text) else (starts, text)
 
 
+def native_source(pattern: str) -> bytes | None:
+    """Encode a pattern for eval/pattern.h, or return None if only Python may evaluate it."""
+    regex: Any = import_module("regex")
+    if regex.DEFAULT_VERSION != regex.VERSION0:  # version 1 has other sets and case folding
+        return None
+    try:
+        return pattern.encode()
+    except UnicodeEncodeError:
+        return None
+
+
 def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
     """Return a function that finds the first match in a string from a position on, or None.
 

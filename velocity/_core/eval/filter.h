@@ -18,6 +18,7 @@
 #ifndef VEL_FILTER_H
 #define VEL_FILTER_H
 
+#include "eval/pattern.h"
 #include "value/names.h"
 #include "value/path.h"
 #include "value/value_parts.h"
@@ -40,7 +41,8 @@ typedef enum {
                                  * on its fields */
     FILTER_ELEMENT_VALUE,       /* likewise, but conditions on the element itself, without a path */
     FILTER_FIELDS,              /* the fields of an object match all children */
-    FILTER_TEXT,                /* text: the index of a condition that Python evaluates */
+    FILTER_TEXT,                /* text: the index of a condition that Python evaluates, unless
+                                 * `pattern` decides it */
     FILTER_BITS,                /* value: a mask, least significant byte first. Tests whether `any`
                                  * (or else all) of its bits equal `set` in the number or the bytes
                                  * at the path */
@@ -70,6 +72,7 @@ typedef struct {
     uint32_t first, last, next; /* children and next sibling: indexes in nodes, 0: none */
     uint32_t value, value_count;       /* in values; IN: sorted */
     value_parts parts;          /* of the only value, once sealed */
+    vel_pattern *pattern;       /* of FILTER_TEXT; owned, may be NULL */
     union {
         uint32_t types;
         uint64_t size;
@@ -120,6 +123,10 @@ enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };  /* of order.signs 
 /* Add a node as the last child of `parent`. *out gets its index. Returns VEL_OK, VEL_E_NOMEM, or
  * VEL_E_TOO_LARGE above FILTER_NODES_MAX. */
 vel_status filter_add(vel_filter *f, uint32_t parent, filter_op op, uint32_t *out);
+/* Give a FILTER_TEXT node its pattern, so that Python is called only where pattern.h cannot decide.
+ * Returns VEL_OK or VEL_E_NOMEM. */
+vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text, size_t size,
+                              uint32_t flags);
 /* Add a path. *out gets the number for the `path` of nodes. Returns as path_compile does, or
  * VEL_E_TOO_LARGE above FILTER_NODES_MAX. */
 vel_status filter_add_path(vel_filter *f, const uint8_t *dotted, size_t size, uint32_t *out);

@@ -15,6 +15,7 @@ vel_status filter_open(vel_filter *f, const vel_names *names) {
 
 void filter_close(vel_filter *f) {
     for (uint32_t i = 0; i < f->path_count; i++) path_free(&f->paths[i]);
+    for (uint32_t i = 0; i < f->node_count; i++) free(f->nodes[i].pattern);
     free(f->nodes);
     free(f->paths);
     free(f->values);
@@ -32,9 +33,15 @@ vel_status filter_add(vel_filter *f, uint32_t parent, filter_op op, uint32_t *ou
     if (owner->last) f->nodes[owner->last].next = i;
     else owner->first = i;
     owner->last = i;
-    f->needs_python |= op == FILTER_TEXT || op == FILTER_DOCUMENT;
+    f->needs_python |= op == FILTER_DOCUMENT;
     *out = i;
     return VEL_OK;
+}
+
+vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text, size_t size,
+                              uint32_t flags) {
+    vel_status status = pattern_compile(text, size, flags, &f->nodes[node].pattern);
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
 vel_status filter_add_path(vel_filter *f, const uint8_t *dotted, size_t size, uint32_t *out) {
@@ -197,6 +204,7 @@ void filter_seal(vel_filter *f) {
         if (n->value_count && n->op != FILTER_IN) n->parts = parts_read(f->values[n->value].at);
         else if (n->value_count) sort_values(f, f->values + n->value, n->value_count);
         if (n->value_count == 1 && n->op != FILTER_IN) seal_shortcut(n);
+        f->needs_python |= n->op == FILTER_TEXT && !(n->pattern && pattern_is_certain(n->pattern));
         order_children(f, n);
     }
     fuse(f);

@@ -111,6 +111,9 @@ static filter_result test_text(evaluation *e, const filter_node *n, const value_
     case FILTER_CONTAINS:
         return result_of(memmem(x->data, x->size, want->data, want->size) != NULL);
     default: {
+        pattern_result found =
+            n->pattern ? pattern_search(n->pattern, x->data, x->size) : PATTERN_MAYBE;
+        if (found != PATTERN_MAYBE) return result_of(found == PATTERN_YES);
         if (!e->python || e->failed) return FILTER_MAYBE;
         int matches = e->f->text(e->f->context, n->text, x->data, x->size);
         e->failed = matches < 0;

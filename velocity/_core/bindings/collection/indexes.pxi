@@ -287,7 +287,7 @@ cdef class _IndexDefinition:
         if where is not None:
             # No owner: the engine references the filter, so the filter must not reference it.
             self.filter = filter_new(where, collection.c.names, ())
-            if self.filter.f.needs_python:
+            if self.filter.f.needs_python or self.filter._predicates:
                 raise QueryError("the where filter of a partial index does not support $regex or "
                                  "$jsonSchema, and supports $expr only for comparisons of fields")
             self.d.where = <index_where *>&self.filter.f
