@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
 
-from velocity._core.engine import CASResult, QueryResult
+from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
@@ -31,13 +31,13 @@ from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.memoize import memoize
-from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.api.methods import METHODS, Call, Method, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
 from velocity.py.api.tracing import Tracer
 from velocity.py.api.transact import transact
-from velocity.py.api.transaction import Transaction
+from velocity.py.api.transaction import DirectTransaction, Transaction
 from velocity.py.api.typed import TypedCollection
 from velocity.py.backup.create import BackupReport
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
@@ -118,6 +118,10 @@ class VelocityDB:
         self._suggests_names = backend is None
         self._handles: dict[str, Collection] = {}
         self._handles_lock = native_lock()  # protects _handles; never held across a call
+        # Transactions in the core use the cached handles directly.
+        self._transaction_engine = None
+        if self._tracer is None and type(self).collection is VelocityDB.collection:
+            self._transaction_engine = getattr(self._opened, "transaction_engine", None)
 
     def __enter__(self) -> VelocityDB:
         self._check_open()
@@ -359,13 +363,21 @@ class VelocityDB:
         """
         return apply_batch(self, operations)
 
-    @intercepted
     def transaction(self) -> Transaction:
         """Begin a serializable transaction, for use in a `with` block.
 
         The transaction commits when the block ends. If the commit raises `ConflictError`, nothing
         was written, and the block can be retried.
         """
+        begun = begin_transaction(DirectTransaction, self, self._transaction_engine, self._handles)
+        if begun is not None:
+            return begun
+        if not self._intercepts:
+            return self._begin()
+        result: Transaction = self._intercept(METHODS["transaction"], VelocityDB._begin, (), {})
+        return result
+
+    def _begin(self) -> Transaction:
         self._check_open()
         return Transaction(self)
 
