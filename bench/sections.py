@@ -23,6 +23,7 @@ from bench.workloads.cache import libraries
 from bench.workloads.cluster import clusters, mongodb
 from bench.workloads.columns import columns
 from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
+from bench.workloads.everyday import calls, disk, pipelines, realistic
 from bench.workloads.processes import read_only, served
 from bench.workloads.storage import backups, commits, footprint, opening, restart, space
 
@@ -71,6 +72,31 @@ def queries(options: argparse.Namespace) -> Section:
         peers=[*peer_versions(["SQLite"]), *package_versions("duckdb", "numpy", "pyarrow")],
         chart=queries_table.chart(results),
     )
+
+
+def everyday_calls(options: argparse.Namespace) -> Section:
+    rows = calls.measure(options.rounds, options.dir)
+    return Section([asdict(row) for row in rows], calls.calls_table(rows))
+
+
+def pipeline_queries(options: argparse.Namespace) -> Section:
+    count = min(options.documents, pipelines.COUNT_MAX)
+    results = pipelines.measure(count, max(2, options.rounds // 3))
+    text = pipelines.pipelines_table(results, count)
+    return Section(results, text, peers=package_versions("duckdb", "pyarrow"))
+
+
+def realistic_documents(options: argparse.Namespace) -> Section:
+    count = min(options.documents, realistic.COUNT_MAX)
+    results = realistic.measure(count, max(2, options.rounds // 3), options.dir)
+    peers = [*peer_versions(["SQLite", "LMDB"]), program_version("mongod")]
+    text = realistic.realistic_table(results)
+    return Section(asdict(results), text, peers=peers + package_versions("pymongo"))
+
+
+def disk_costs(options: argparse.Namespace) -> Section:
+    results = disk.measure(options.documents, options.rounds, options.dir)
+    return Section(results, disk.disk_table(results), peers=peer_versions(["SQLite", "RocksDB"]))
 
 
 def job_claims(options: argparse.Namespace) -> Section:
@@ -214,6 +240,10 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "ratios": dict_ratios,
     "ycsb": ycsb_workloads,
     "queries": queries,
+    "calls": everyday_calls,
+    "pipelines": pipeline_queries,
+    "realistic": realistic_documents,
+    "disk": disk_costs,
     "claims": job_claims,
     "embedded": embedded_databases,
     "commits": commit_throughput,

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sysconfig
+import time
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
@@ -29,6 +30,12 @@ def processor() -> str:
 def memory_gib() -> int:
     total = _first("/proc/meminfo", "MemTotal")
     return round(int(total.split()[0]) / 2**20) if total != "unknown" else 0
+
+
+def cpu_ns(pid: int) -> int:
+    """Return the CPU time that this process and the server *pid* have used, with all threads."""
+    clock = ~pid << 3 | 2  # what clock_getcpuclockid returns on Linux
+    return time.process_time_ns() + time.clock_gettime_ns(clock)
 
 
 def filesystem(directory: Path) -> str:

@@ -21,6 +21,7 @@ from statistics import median
 
 from bench.harness.charts import Chart
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
+from bench.harness.machine import cpu_ns
 from bench.harness.tables import VELOCITY, latency_cell, microseconds, table, throughput_cell
 from bench.harness.timing import percentile
 from bench.peers.registry import UNAVAILABLE
@@ -75,12 +76,6 @@ def latencies(call: Callable[[int], object], seconds: float) -> list[int]:
         call(number)
         found.append(clock() - start)
     return found
-
-
-def cpu_ns(pid: int) -> int:
-    """Return the CPU time that this process and the server *pid* have used, with all threads."""
-    files = Path(f"/proc/{pid}/task").glob("*/schedstat")
-    return time.process_time_ns() + sum(int(file.read_text().split()[0]) for file in files)
 
 
 def echo_ns(seconds: float) -> float:

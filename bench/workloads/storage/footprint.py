@@ -1,43 +1,48 @@
-"""Measure the import time, the size of the wheel and the Empty database.
+"""Measure the import time, the size of the wheel and an empty database.
 
     python -m bench.workloads.storage.footprint [--rounds N] [--dir DIRECTORY]
 
 The wheel is the newest in dist/, where `make bench` puts one.
 """
 
-import statistics
+import resource
 import subprocess
 import sys
-import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import velocity
 from bench.harness.command import ROOT, add_rounds, parser_for, progress, temporary_directory
+from bench.harness.rounds import Rounds, interleaved
 from bench.harness.sizes import disk_bytes
-from bench.harness.tables import table
+from bench.harness.tables import latency_cell, table
 
 ROUNDS = 21
+BARE, FIRST_USE = "Interpreter", "Import, open, `put`, `get` and close"
+STANDARD = "Import `typing`, `dataclasses` and `logging`"
+PROGRAMS = {
+    BARE: "pass",
+    FIRST_USE: "import velocity; db = velocity.open(); users = db.create_collection('users');"
+    "users.put('a', {}); users['a']; db.close()",
+    STANDARD: "import typing, dataclasses, logging",
+}
 
 
-def start_ms(code: str) -> float:
-    start = time.perf_counter()
-    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)
-    return (time.perf_counter() - start) * 1e3
+def children_cpu_ns() -> int:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return round((usage.ru_utime + usage.ru_stime) * 1e9)
 
 
-def import_ms(rounds: int) -> dict[str, float]:
-    """Return the medians of interleaved rounds, after one round that fills the page cache."""
-    code = {"bare": "pass", "velocity": "import velocity"}
-    taken: dict[str, list[float]] = {name: [] for name in code}
-    for number in range(rounds + 1):
-        for name, each in code.items():
-            ms = start_ms(each)
-            if number:
-                taken[name].append(ms)
-    medians = {name: statistics.median(ms) for name, ms in taken.items()}
-    both = zip(taken["velocity"], taken["bare"], strict=True)
-    return medians | {"added": statistics.median(ours - bare for ours, bare in both)}
+def import_times(rounds: int) -> Rounds:
+    """Return the CPU time that each program adds to the startup of the interpreter."""
+    run = partial(subprocess.run, cwd=ROOT, check=True)
+    runs = {name: partial(run, [sys.executable, "-c", code]) for name, code in PROGRAMS.items()}
+    times = interleaved(runs, rounds, clock=children_cpu_ns)
+    return {
+        name: [each - bare for each, bare in zip(times[name], times[BARE], strict=True)]
+        for name in (FIRST_USE, STANDARD)
+    }
 
 
 def wheel_bytes() -> int | None:
@@ -59,7 +64,7 @@ def empty_bytes(mode: str, parent: Path | None) -> dict[str, int]:
 def measure(rounds: int, parent: Path | None) -> dict[str, Any]:
     modes = ("memory-first", "hybrid", "persistent")
     return {
-        "import": import_ms(rounds),
+        "import": import_times(rounds),
         "wheel": wheel_bytes(),
         "empty": {mode: empty_bytes(mode, parent) for mode in modes},
     }
@@ -72,8 +77,8 @@ def kib(size: int) -> str:
 def footprint_table(results: dict[str, Any]) -> str:
     taken, wheel = results["import"], results["wheel"]
     rows = [
-        ["`import velocity`", "", f"{taken['added']:.1f} ms"],
-        ["Interpreter startup", "", f"{taken['bare']:.1f} ms"],
+        [f"{FIRST_USE}, CPU ms", "memory-only", latency_cell(taken[FIRST_USE], unit=1e6)],
+        [f"{STANDARD}, CPU ms", "", latency_cell(taken[STANDARD], taken[FIRST_USE], unit=1e6)],
         ["Wheel", "", kib(wheel) if wheel else "none in dist/"],
     ]
     for mode, sizes in results["empty"].items():

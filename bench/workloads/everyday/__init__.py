@@ -1,0 +1,1 @@
+"""Everyday work on nested documents: operators, transactions, asyncio, pipelines, disk usage."""

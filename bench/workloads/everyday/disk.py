@@ -1,0 +1,123 @@
+"""Compare the compacted size with RocksDB's, and a single synced `update` with SQLite's.
+
+python -m bench.workloads.everyday.disk [--count N] [--rounds N] [--dir DIRECTORY]
+"""
+
+import json
+import sqlite3
+import time
+from contextlib import closing
+from importlib.util import find_spec
+from itertools import count as counter
+from pathlib import Path
+from typing import Any
+
+import msgpack
+
+import velocity
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
+from bench.harness.data import document_id, pairs
+from bench.harness.rounds import Rounds, for_each, interleaved, verify
+from bench.harness.sizes import disk_bytes
+from bench.harness.tables import VELOCITY, format_ratio, latency_cell, table
+
+BATCH = 1_000
+UPDATED, UPDATES = 1_000, 100  # documents, and calls in a round
+
+
+def velocity_size(folder: Path, count: int) -> int:
+    with velocity.open(folder, storage_mode="persistent") as db:
+        users = db.create_collection("users")
+        for at in range(0, count, BATCH):
+            users.put_many(pairs(range(at, min(at + BATCH, count))))
+        db.compact()
+        verify("documents", len(users), count)
+    return disk_bytes(folder)
+
+
+def rocksdb_size(folder: Path, count: int) -> int:
+    from rocksdict import DBCompressionType, Options, Rdict
+
+    options = Options(raw_mode=True)
+    options.set_compression_type(DBCompressionType.lz4())
+    with closing(Rdict(str(folder), options)) as db:
+        for id, fields in pairs(range(count)):
+            db.put(id.encode(), msgpack.packb(fields))
+        db.flush()
+        db.compact_range(None, None)
+    return disk_bytes(folder)
+
+
+def synced_updates(folder: Path, rounds: int) -> Rounds:
+    ids = [document_id(number * 7 % UPDATED) for number in range(UPDATES)]
+    ours, theirs = counter(1), counter(1)
+    statement = "UPDATE users SET data = json_set(data, '$.priority', ?) WHERE id = ?"
+    with (
+        velocity.open(folder / "data", storage_mode="persistent", sync_writes=True) as db,
+        closing(sqlite3.connect(folder / "users.sqlite", isolation_level=None)) as lite,
+    ):
+        users = db.create_collection("users")
+        users.put_many(pairs(range(UPDATED)))
+        lite.executescript(
+            "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
+            "CREATE TABLE users (id TEXT PRIMARY KEY, data TEXT)"
+        )
+        rows = ((id, json.dumps(fields)) for id, fields in pairs(range(UPDATED)))
+        # A commit per row fills the WAL once, so that SQLite then overwrites it, as it does in
+        # the long run.
+        lite.executemany("INSERT INTO users VALUES (?, ?)", rows)
+        runs = {
+            VELOCITY: for_each(lambda id: users.update(id, {"priority": next(ours)}), ids),
+            "SQLite": for_each(lambda id: lite.execute(statement, (next(theirs), id)), ids),
+        }
+        times = interleaved(runs, rounds, UPDATES, time.perf_counter_ns)
+        [stored] = lite.execute("SELECT data FROM users WHERE id = ?", ids[-1:]).fetchone()
+        verify("update", users[ids[-1]], json.loads(stored))
+    return times
+
+
+def measure(count: int, rounds: int, parent: Path | None) -> dict[str, Any]:
+    stores = {VELOCITY: velocity_size}
+    if find_spec("rocksdict"):
+        stores["RocksDB"] = rocksdb_size
+    sizes = {}
+    for name, size_of in stores.items():
+        with temporary_directory(parent) as folder:
+            sizes[name] = size_of(folder, count) / count
+    with temporary_directory(parent) as folder:
+        return {"count": count, "sizes": sizes, "updates": synced_updates(folder, rounds)}
+
+
+def disk_table(results: dict[str, Any]) -> str:
+    sizes, updates = results["sizes"], results["updates"]
+    ours, theirs = sizes[VELOCITY], sizes.get("RocksDB")
+    rows = [
+        [
+            "Bytes per document after loading and `compact()`",
+            "RocksDB, LZ4",
+            f"{ours:.0f}",
+            f"{theirs:.0f} ({format_ratio(theirs / ours)})" if theirs else "",
+        ],
+        [
+            "One `update` with `sync_writes`, in µs",
+            "SQLite, `synchronous=FULL`",
+            latency_cell(updates[VELOCITY]),
+            latency_cell(updates["SQLite"], updates[VELOCITY]),
+        ],
+    ]
+    return (
+        f"**Disk** (`persistent`, no index; sizes with {results['count']:,} documents)\n\n"
+        f"{table(['Measure', 'Peer', VELOCITY, 'Peer'], rows, labels=2)}"
+    )
+
+
+def main(arguments: list[str] | None = None) -> None:
+    parser = parser_for(__spec__, __doc__)
+    add_rounds(parser, 25)
+    options = parser.parse_args(arguments)
+    progress("disk")
+    print(disk_table(measure(options.count, options.rounds, options.dir)))
+
+
+if __name__ == "__main__":
+    main()

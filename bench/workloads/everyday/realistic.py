@@ -1,0 +1,125 @@
+"""Compare stores on nested documents of 3 KB with five indexes, five times as large as the cache.
+
+    python -m bench.workloads.everyday.realistic [--count N] [--rounds N] [--dir DIRECTORY]
+
+Times are the CPU time of all threads, and of mongod during its own calls.
+"""
+
+import json
+import random
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import msgpack
+
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
+from bench.harness.data import SEED
+from bench.harness.machine import cpu_ns
+from bench.harness.rounds import Rounds, verify
+from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.harness.timing import collector_off
+from bench.workloads.cluster import mongodb
+from bench.workloads.everyday import stores
+from bench.workloads.everyday.orders import large_orders
+from bench.workloads.everyday.stores import GROUP, LOAD, PUT, SET, Pairs, Store
+
+COUNT_MAX = 20_000
+CALLS = 200  # in a round
+BATCH = 500  # documents in a round of loading
+
+
+@dataclass
+class Results:
+    count: int
+    json_bytes: int  # of an average document
+    cache_mb: int
+    times: dict[str, Rounds]  # by operation and store
+
+
+def installed() -> dict[str, Any]:
+    found = {VELOCITY: stores.velocity_store, "SQLite": stores.sqlite_store}
+    if find_spec("lmdb"):
+        found["LMDB, no indexes"] = stores.lmdb_store
+    if mongodb.is_installed():
+        found["MongoDB"] = stores.mongodb_store
+    return found
+
+
+def rounds_of(title: str, pairs: Pairs, rounds: int) -> list[tuple[list[tuple], int]]:
+    """Return the arguments of each call of each round, and the divisor of its time."""
+    if title == LOAD:
+        batches = (pairs[at : at + BATCH] for at in range(0, len(pairs), BATCH))
+        return [([(batch,)], len(batch)) for batch in batches]
+    if title == GROUP:
+        return [([()], len(pairs))] * rounds
+    chance = random.Random(f"{SEED}{title}")
+    return [(chance.sample(pairs, CALLS), CALLS) for _ in range(rounds)]
+
+
+def measure_operation(title: str, opened: dict[str, Store], pairs: Pairs, rounds: int) -> Rounds:
+    able = {name: store for name, store in opened.items() if title in store.operations}
+    times: Rounds = {name: [] for name in able}
+    for calls, divisor in rounds_of(title, pairs, rounds):
+        answers = {}
+        for name, store in able.items():
+            call, pid = store.operations[title], store.server_pid
+            clock: Callable[[], int] = partial(cpu_ns, pid) if pid else time.process_time_ns
+            start = clock()
+            answers[name] = [call(*arguments) for arguments in calls]
+            times[name].append((clock() - start) / divisor)
+        if title not in (LOAD, PUT, SET):
+            for name, each in answers.items():
+                verify(f"{title}, {name}", [*map(sorted, each)], [*map(sorted, answers["SQLite"])])
+    return times
+
+
+def measure(count: int, rounds: int, parent: Path | None) -> Results:
+    pairs = list(large_orders(count).items())
+    cache_mb = max(1, round(sum(len(msgpack.packb(order)) for _, order in pairs) / 5 / 2**20))
+    json_bytes = sum(len(json.dumps(order, separators=(",", ":"))) for _, order in pairs) // count
+    with ExitStack() as stack:
+        opened = {
+            name: stack.enter_context(
+                store(stack.enter_context(temporary_directory(parent)), cache_mb)
+            )
+            for name, store in installed().items()
+        }
+        stack.enter_context(collector_off())
+        titles = opened[VELOCITY].operations
+        times = {title: measure_operation(title, opened, pairs, rounds) for title in titles}
+    return Results(count, json_bytes, cache_mb, times)
+
+
+def realistic_table(results: Results) -> str:
+    names = list(results.times[LOAD])
+    rows = [
+        [
+            title,
+            latency_cell(times[VELOCITY]),
+            *(latency_cell(times[n], times[VELOCITY]) if n in times else "" for n in names[1:]),
+        ]
+        for title, times in results.times.items()
+    ]
+    return (
+        f"**CPU time in µs per call** (`persistent`, {results.count:,} documents of "
+        f"{results.json_bytes:,} bytes as JSON, {results.cache_mb} MB of cache)\n\n"
+        f"{table(['Operation', *names], rows)}"
+    )
+
+
+def main(arguments: list[str] | None = None) -> None:
+    parser = parser_for(__spec__, __doc__, COUNT_MAX)
+    add_rounds(parser, 5)
+    options = parser.parse_args(arguments)
+    progress("realistic")
+    print(realistic_table(measure(options.count, options.rounds, options.dir)))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,180 @@
+"""The same operations on large orders in VelocityDB, SQLite, LMDB and MongoDB.
+
+Each function yields a store's operations by title. No store syncs each write.
+"""
+
+import json
+import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import msgpack
+
+import velocity
+from bench.harness.data import Fields
+
+INDEXES = ("customer", "state", "at", "total", "address.city")
+LOAD, GET, PUT, SET = "Load, per document", "`get`", "`put`", "Nested `$set`"
+FIND, PROJECT = "Find ten by index", "Find ten by index, two fields"
+TOP, GROUP = "Two conditions, sorted top ten", "Sum by city, per document"
+FIELDS = ["total", "address.zip"]
+PIPELINE = [
+    {"$project": {"address.city": 1, "total": 1}},
+    {"$group": {"_id": "$address.city", "sum": {"$sum": "$total"}}},
+]
+
+Pairs = list[tuple[str, Fields]]
+revisions = count()  # MongoDB skips a write that changes nothing
+
+
+@dataclass
+class Store:
+    """LOAD takes a list of pairs, GROUP nothing, and the others an id and its order.
+
+    A read returns the totals of the orders or groups that it has found.
+    """
+
+    operations: dict[str, Callable[..., Any]]
+    server_pid: int | None = None
+
+
+def revised(order: Fields) -> Fields:
+    return {**order, "revision": next(revisions)}
+
+
+def new_zip() -> dict[str, Any]:
+    return {"$set": {"address.zip": str(next(revisions))}}
+
+
+def of_customer(order: Fields) -> Fields:
+    return {"customer": order["customer"]}
+
+
+def new_in_city(order: Fields) -> Fields:
+    return {"address.city": order["address"]["city"], "state": "new"}
+
+
+@contextmanager
+def velocity_store(folder: Path, cache_mb: int) -> Iterator[Store]:
+    with velocity.open(folder, storage_mode="persistent", cache_size=cache_mb) as db:
+        orders = db.create_collection("orders")
+        for path in INDEXES:
+            orders.create_index(path)
+
+        def find(filter: Fields, **options: Any) -> list[int]:
+            return [each.to_dict()["total"] for each in orders.find(filter, **options)]
+
+        yield Store(
+            {
+                LOAD: orders.put_many,
+                GET: lambda id, order: [orders[id].to_dict()["total"]],
+                PUT: lambda id, order: orders.put(id, revised(order)),
+                SET: lambda id, order: orders.update(id, new_zip()),
+                FIND: lambda id, order: find(of_customer(order)),
+                PROJECT: lambda id, order: find(of_customer(order), fields=FIELDS),
+                TOP: lambda id, order: find(new_in_city(order), sort="-at", limit=10),
+                GROUP: lambda: [group["sum"] for group in orders.aggregate(PIPELINE)],
+            }
+        )
+
+
+@contextmanager
+def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
+    def field(path: str) -> str:
+        return f"json_extract(data, '$.{path}')"
+
+    def text(order: Fields) -> str:
+        return json.dumps(order, separators=(",", ":"))
+
+    def load(pairs: Pairs) -> None:
+        db.execute("BEGIN")
+        db.executemany("INSERT INTO orders VALUES (?, ?)", [(id, text(o)) for id, o in pairs])
+        db.execute("COMMIT")
+
+    def totals(statement: str, *values: Any) -> list[int]:
+        return [row[0] for row in db.execute(statement, values)]
+
+    def find(rest: str, value: Any) -> list[int]:
+        rows = db.execute(f"SELECT data FROM orders {rest}", (value,))
+        return [json.loads(data)["total"] for (data,) in rows]
+
+    by_customer = f"WHERE {field('customer')} = ?"
+    project = f"SELECT {', '.join(map(field, FIELDS))} FROM orders {by_customer}"
+    top = f"WHERE {field('address.city')} = ? AND +{field('state')} = 'new'"
+    top += f" ORDER BY {field('at')} DESC LIMIT 10"
+    group = f"SELECT sum({field('total')}) FROM orders NOT INDEXED GROUP BY {field('address.city')}"
+    put = "UPDATE orders SET data = ? WHERE id = ?"
+    set_zip = "UPDATE orders SET data = json_set(data, '$.address.zip', ?) WHERE id = ?"
+    with closing(sqlite3.connect(folder / "orders.sqlite", isolation_level=None)) as db:
+        for pragma in (
+            "journal_mode = WAL",
+            "synchronous = OFF",
+            f"cache_size = -{cache_mb << 10}",
+        ):
+            db.execute(f"PRAGMA {pragma}")
+        db.execute("CREATE TABLE orders (id TEXT PRIMARY KEY, data TEXT)")
+        for number, path in enumerate(INDEXES):
+            db.execute(f"CREATE INDEX index{number} ON orders ({field(path)})")
+        yield Store(
+            {
+                LOAD: load,
+                GET: lambda id, order: find("WHERE id = ?", id),
+                PUT: lambda id, order: db.execute(put, (text(revised(order)), id)),
+                SET: lambda id, order: db.execute(set_zip, (str(next(revisions)), id)),
+                FIND: lambda id, order: find(by_customer, order["customer"]),
+                PROJECT: lambda id, order: totals(project, order["customer"]),
+                TOP: lambda id, order: find(top, order["address"]["city"]),
+                GROUP: lambda: totals(group),
+            }
+        )
+
+
+@contextmanager
+def lmdb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
+    """LMDB has no indexes, and no cache other than the operating system's."""
+    import lmdb
+
+    def load(pairs: Pairs) -> None:
+        with db.begin(write=True) as transaction:
+            for id, order in pairs:
+                transaction.put(id.encode(), msgpack.packb(order))
+
+    def get(id: str, order: Fields) -> list[int]:
+        with db.begin() as transaction:
+            return [msgpack.unpackb(transaction.get(id.encode()))["total"]]
+
+    with lmdb.open(str(folder), map_size=1 << 33, sync=False) as db:
+        yield Store({LOAD: load, GET: get, PUT: lambda id, order: load([(id, revised(order))])})
+
+
+@contextmanager
+def mongodb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
+    """A standalone mongod, whose smallest cache is 256 MB."""
+    from examples.sharded.servers import Servers
+
+    def totals(found: Any) -> list[int]:
+        return [each["total"] for each in found]
+
+    with Servers(root=str(folder)) as servers, servers.client(port := servers.mongod()) as client:
+        orders = client["bench"]["orders"]
+        for path in INDEXES:
+            orders.create_index(path)
+        yield Store(
+            {
+                LOAD: lambda pairs: orders.insert_many([{"_id": id, **o} for id, o in pairs]),
+                GET: lambda id, order: [orders.find_one({"_id": id})["total"]],
+                PUT: lambda id, order: orders.replace_one({"_id": id}, revised(order)),
+                SET: lambda id, order: orders.update_one({"_id": id}, new_zip()),
+                FIND: lambda id, order: totals(orders.find(of_customer(order))),
+                PROJECT: lambda id, order: totals(orders.find(of_customer(order), FIELDS)),
+                TOP: lambda id, order: totals(
+                    orders.find(new_in_city(order)).sort("at", -1).limit(10)
+                ),
+                GROUP: lambda: [group["sum"] for group in orders.aggregate(PIPELINE)],
+            },
+            servers.processes[port].pid,
+        )
