@@ -89,6 +89,7 @@ nav:
       - Data and queries:
           - guides/documents.md
           - guides/queries.md
+          - guides/cursors.md
           - guides/aggregation.md
           - guides/indexes.md
           - guides/schemas.md

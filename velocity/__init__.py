@@ -71,6 +71,7 @@ from velocity._core.errors import (
 )
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
+from velocity.py.api.cursor import Cursor
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
 from velocity.py.api.transaction import Transaction
@@ -130,6 +131,7 @@ __all__ = [
     "CopyProgress",
     "CopyReport",
     "CorruptionError",
+    "Cursor",
     "DatabaseClosedError",
     "DatabaseLockedError",
     "Document",

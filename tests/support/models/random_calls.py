@@ -48,6 +48,8 @@ NOT_COMPARED = {
     "commit": "is part of the protocol; transaction sends it",
     "expire": "is part of the protocol; a cluster's leader sends it",
     "load": "is part of the protocol; copy sends it",
+    "open_cursor": "is part of the protocol; cursor sends it",
+    "read_cursor": "is part of the protocol; cursor sends it",
     "read_backup": "is part of the protocol; backup sends it",
     "scan_bounds": "is part of the protocol; scan sends it",
     "scan_page": "is part of the protocol; scan sends it",
@@ -373,6 +375,8 @@ GENERATORS = {
     "count": lambda d: given(d.filter()),
     "distinct": lambda d: given(d.one("n", "v", "tags"), d.filter()).then(unordered),
     "aggregate": lambda d: given(d.pipeline()),
+    "cursor": lambda d: given(d.filter(), **d.page(), batch_size=2).listed(),
+    "aggregate_cursor": lambda d: given(d.pipeline(), batch_size=2).listed(),
     "explain": lambda d: given(d.filter(), d.sort(), d.limit()).then(lambda p, _: p["returned"]),
     "search": lambda d: given(d.choice(WORDS), limit=100).then(
         lambda hits, _: unordered((hit.id, hit.highlights) for hit in hits)

@@ -33,7 +33,7 @@ RELEASED_CALLS = {
         slow_queries stats transact _apply _backup _begin_backup _cluster _collection _config
         _create_collection _expire""",
 }
-NEWER_CALLS = {Target.COLLECTION: {"_load"}, Target.DATABASE: set()}
+NEWER_CALLS = {Target.COLLECTION: {"_open_cursor", "_read_cursor", "_load"}, Target.DATABASE: set()}
 
 # Its clients reject any other field. A new counter belongs in Stats.extra, and a new setting must
 # be None unless it is used.

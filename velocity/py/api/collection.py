@@ -47,6 +47,7 @@ from velocity.py.api.bulk import (
     put_in_chunks,
     write_all,
 )
+from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
 from velocity.py.api.distinct import distinct
 from velocity.py.api.methods import Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
@@ -776,6 +777,70 @@ class Collection(MutableMapping[str, Any]):
         return self._timed("aggregate", lambda stages: aggregate(self, stages), pipeline)
 
     @intercepted
+    def cursor(
+        self,
+        filter: Filter = None,
+        sort: Any = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        batch_size: int = BATCH_SIZE,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> Cursor[Document]:
+        """Iterate over the documents that match a filter, without loading them all into memory.
+
+        The result is not a snapshot. Each document matched the filter when it was read, and none is
+        returned twice. One that is written while the cursor is open may be missed.
+
+        Args:
+            filter: A MongoDB-style filter. None matches all documents.
+            sort: The sort order, as for `find`.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+            fields: The fields to return, as for `find`.
+            batch_size: The maximum number of documents in a batch. It also ends at about 4 MiB.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+            timeout: The time limit for reading each batch, in seconds. None means no limit.
+
+        Returns:
+            A `Cursor` that has read its first batch.
+
+        Raises:
+            QueryError: An argument is invalid.
+        """
+        query = {"filter": filter, "sort": sort, "limit": limit, "offset": offset, "fields": fields}
+        return Cursor(self._batches(query, batch_size, consistency), timeout)
+
+    @intercepted
+    def aggregate_cursor(
+        self,
+        pipeline: Objects,
+        *,
+        batch_size: int = BATCH_SIZE,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> Cursor[dict[str, Any]]:
+        """Iterate over the results of a pipeline, without loading them all into memory.
+
+        Args:
+            pipeline: A list of stages, as for `aggregate`, but without `$out` and `$merge`.
+            batch_size: The maximum number of results in a batch. It also ends at about 4 MiB.
+            consistency: The consistency level of this read: the collection's (the default) or a
+                weaker one.
+            timeout: The time limit for reading each batch, in seconds. None means no limit.
+
+        Returns:
+            A `Cursor` that has read its first batch.
+
+        Raises:
+            QueryError: An argument is invalid.
+        """
+        return Cursor(self._batches({"pipeline": pipeline}, batch_size, consistency), timeout)
+
+    @intercepted
     def explain(
         self,
         filter: Filter = None,
@@ -1193,7 +1258,7 @@ class Collection(MutableMapping[str, Any]):
     def _find(self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any) -> QueryResult:
         filter = self._plain_filter(filter)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
-        project = projection_of(fields, filter)
+        project = self._projector(fields, filter)
         more = None if most is None else most + 1
         documents = self._backend.find(self, filter, sort, skipped, more)
         has_more = most is not None and len(documents) > most
@@ -1201,7 +1266,7 @@ class Collection(MutableMapping[str, Any]):
             del documents[most:]
         total = None if has_more or (skipped and not documents) else skipped + len(documents)
         if project is not None:
-            documents = [self._project(each, project) for each in checked(documents)]
+            documents = [project(each) for each in checked(documents)]
         return QueryResult(documents, has_more, total, self, filter)
 
     _apply_operators = filtered_writes.apply_operators
@@ -1274,6 +1339,18 @@ class Collection(MutableMapping[str, Any]):
         """Yield the result of a query for the method `call`, which needs no list of it. With
         `names`, the documents may lack all other fields."""
         yield from self._backend.find(self, filter, order or None, skip, limit)
+
+    def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
+        """Return the source of a cursor. `query` is as for LocalBatches."""
+        self._check_level(consistency, False)
+        return LocalBatches(self, query, size)
+
+    def _projector(
+        self, fields: Any, filter: Mapping[str, Any]
+    ) -> Callable[[Document], Document] | None:
+        """Compile `fields` for this collection's documents, or return None to keep all fields."""
+        project = projection_of(fields, filter)
+        return None if project is None else lambda document: self._project(document, project)
 
     def _repeatable(self, read: Callable[[], T]) -> T:
         """Enclose the uses of `_stream` and `_group`. A backend that cannot finish one may call

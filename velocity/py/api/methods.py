@@ -148,6 +148,10 @@ _TABLE = (
     Method(_COLLECTION, "distinct", "distinct", _READ, bounded=True, **_ONE_CALL),
     # See only_reads.
     Method(_COLLECTION, "aggregate", "aggregate", _READ, bounded=True, **_ONE_CALL),
+    Method(_COLLECTION, "cursor", None, _READ, traced=True),
+    Method(_COLLECTION, "aggregate_cursor", None, _READ, traced=True),
+    Method(_COLLECTION, "open_cursor", "_open_cursor", _READ, internal=True, bounded=True),
+    Method(_COLLECTION, "read_cursor", "_read_cursor", _READ, internal=True, bounded=True),
     Method(_COLLECTION, "explain", "explain", _READ, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "search", "search", _READ, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "watch", "_changes", _READ),

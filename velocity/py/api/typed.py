@@ -11,6 +11,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import within
 from velocity.py.api.collection import Collection
+from velocity.py.api.cursor import BATCH_SIZE, Cursor
 from velocity.py.api.methods import Timeout
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.text_types import written
@@ -302,6 +303,34 @@ class TypedCollection(MutableMapping[str, T]):
         documents = found.documents
         ids = [each.id for each in documents]
         return TypedResult([self._convert(each) for each in documents], ids, found.has_more)
+
+    def cursor(
+        self,
+        filter: Mapping[str, Any] | None = None,
+        sort: Sort = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        batch_size: int = BATCH_SIZE,
+        timeout: Timeout = None,
+    ) -> Cursor[T]:
+        """Iterate over the matching instances, without loading them all into memory.
+
+        Args:
+            filter: A MongoDB-style filter. None matches all documents.
+            sort: The sort order, as for `Collection.find`.
+            limit: The maximum number of documents to return. None means no limit.
+            offset: The number of matching documents to skip.
+            fields: The fields to read, as for `find`.
+            batch_size: The maximum number of documents in a batch.
+            timeout: The time limit for reading each batch, in seconds. None means no limit.
+        """
+        cursor: Cursor[Any] = self.untyped.cursor(
+            self._plain(filter), sort, limit, offset, fields, batch_size=batch_size, timeout=timeout
+        )
+        cursor._convert = self._convert
+        return cursor
 
     def find_one(
         self,

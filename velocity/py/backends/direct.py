@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
-from velocity._core.engine import ColumnsBase, monitored_query
+from velocity._core.engine import ColumnsBase, monitored_query, selector
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import remaining, unlimited
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
@@ -54,6 +54,11 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
 
     def _project(self, document: Document, project: Project) -> Document:
         return self._with_fields(document, project(document))
+
+    def _projector(
+        self, fields: Any, filter: Mapping[str, Any]
+    ) -> Callable[[Document], Document] | None:
+        return selector(self, fields) or super()._projector(fields, filter)
 
     def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
         result: T = monitored_query(self, name, run, query)

@@ -58,7 +58,7 @@ class DedicatedConnection:
         """Take the connection out for a request, or return None if there is none."""
         detect_fork()
         if self._closed:
-            raise DatabaseClosedError("the change stream or backup is closed")
+            raise DatabaseClosedError("the change stream, backup or cursor is closed")
         connection, self._connection = self._connection, None
         return connection
 

@@ -5,12 +5,19 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import ConfigError, NotFoundError, QueryError, QueryTimeoutError
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    NotFoundError,
+    QueryError,
+    QueryTimeoutError,
+)
 from velocity._core.foreign import Default
 from velocity._core.limits import checked, remaining, timeout_error
 from velocity.py.api.backend import Admin, Capabilities
@@ -87,7 +94,7 @@ class RemoteBackend(RpcBackend):
         kwargs: Mapping[str, Any],
         line: DedicatedConnection | None = None,
     ) -> Any:
-        """`line` holds the connection on which the server keeps a watch or a backup open."""
+        """`line` holds the connection on which the server keeps a watch, backup or cursor open."""
         payload: bytes | Callable[[Features], bytes]
         if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
             args = [_replayable(each) for each in args]
@@ -97,7 +104,7 @@ class RemoteBackend(RpcBackend):
             payload = self.message(method, collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
         operation = args[0] if method.name == "cluster" else None
-        pinned = method.name == "read_backup" or operation == "leave"
+        pinned = method.name in ("read_backup", "read_cursor") or operation == "leave"
         try:
             reply = self.pool.exchange(CALL, payload, reads or operation in QUERIES, line, pinned)
         finally:
@@ -129,6 +136,9 @@ class RemoteBackend(RpcBackend):
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
         return encoded(call, self.default, most)
 
+    def conversation(self) -> RemoteConversation:
+        return RemoteConversation(self)
+
     def collection(self, name: str) -> Collection:
         asked = time.monotonic()
         handle = RemoteCollection(self, name, self.call("collection", None, name))
@@ -153,6 +163,24 @@ class RemoteBackend(RpcBackend):
         since: int | ChangeEvent | None,
     ) -> Watch:
         return RemoteWatch(self, collection, filter, since)
+
+
+class RemoteConversation:
+    """Takes a connection from the pool, and returns it unless the server has something open."""
+
+    def __init__(self, backend: RemoteBackend) -> None:
+        self._backend, self._line = backend, DedicatedConnection()
+
+    def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
+        if self._backend.closed:
+            raise DatabaseClosedError("the database is closed")
+        return self._backend.send(method, collection, (), kwargs, self._line)
+
+    def end(self, is_idle: bool) -> None:
+        with suppress(DatabaseClosedError):  # it has ended before
+            if is_idle and (connection := self._line.take()) is not None:
+                self._backend.pool.keep(connection)
+        self._line.close()
 
 
 class RemoteCollection(RpcCollection):

@@ -11,10 +11,12 @@ from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, QueryResult, make_documents, records_of
 from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
 from velocity._core.limits import remaining
-from velocity.py.api.backend import Backend, DocumentScan, Op
+from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
+from velocity.py.api.cursor import Batches
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
+from velocity.py.client.cursor import Conversation, RemoteBatches
 from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
 from velocity.py.records.enums import Consistency
@@ -47,6 +49,10 @@ class RpcBackend(Backend):
     ) -> Any:
         """Like `send`, but takes the method's name in the method table."""
         return self.send(METHODS[name], collection, args, kwargs)
+
+    def conversation(self) -> Conversation:
+        """Begin a session in which a cursor stays open between calls."""
+        raise unsupported("cursor")
 
     def intercept(self, call: Call) -> Any:
         if not call.method.push_down:
@@ -198,6 +204,9 @@ class RpcCollection(CollectionHandle):
         if document is None and default is REQUIRED:
             raise self._not_found(id)
         return default if document is None else document
+
+    def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
+        return RemoteBatches(self._backend.conversation(), self, query, size, consistency)
 
     def _scan_arguments(self, *args: Any, **kwargs: Any) -> Any:
         return self._backend.call("scan", self, *args, **kwargs)  # which checks the collection

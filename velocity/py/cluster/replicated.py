@@ -128,6 +128,20 @@ class ReplicatedCollection(RpcCollection):
         return local
 
 
+class NodeConversation:
+    """A session of this process, as a client has one on a server."""
+
+    def __init__(self, backend: ReplicatedBackend) -> None:
+        self._backend, self._session = backend, Session()
+
+    def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
+        found = self._backend.send(method, collection, (), kwargs, self._session)
+        return stale(*found) if type(found) is Stale else found
+
+    def end(self, is_idle: bool) -> None:
+        self._session.close()
+
+
 class ReplicatedBackend(RpcBackend):
     """The part of NodeBackend for quorum and strong collections."""
 
@@ -169,6 +183,9 @@ class ReplicatedBackend(RpcBackend):
         self.node.read_barrier(self._config.timeout)
         local = handle_of(self.node.replica.db, collection.name, collection._number)
         return local.watch(filter, since)
+
+    def conversation(self) -> NodeConversation:
+        return NodeConversation(self)
 
     def serve(self, call: WireCall, session: Session) -> Any:
         """Run a client's call. Its collection may be newer than this node's replica, so its number

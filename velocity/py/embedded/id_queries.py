@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import Scan
 from velocity._core.filter import Filter
+from velocity._core.limits import checked
 from velocity.py.embedded.planner.id_lookup import id_bytes, plan_by_id
 from velocity.py.embedded.streams import FEW, Test, in_order
 from velocity.py.language.arguments import Sort
@@ -44,7 +45,7 @@ class IdQuery:
         """Return the matches in order. The caller reads at most `wanted` of them."""
         if not self._walks:
             return self._collection._planned(self.plan.rest, self._order, wanted, self._passes)
-        found = filter(self._passes, self._by_id())
+        found = filter(self._passes, checked(self._by_id()))
         if self.ordered:
             return found
         return in_order(self._collection, found, self._order, wanted, self._passes)
@@ -52,7 +53,7 @@ class IdQuery:
     def count(self) -> int:
         plan = self.plan
         if plan.ids is None and self._walks and not self._tests:
-            return sum(1 for _ in Scan(self._collection, plan.low, plan.high, ids=True))
+            return sum(1 for _ in checked(Scan(self._collection, plan.low, plan.high, ids=True)))
         return sum(1 for _ in self.documents(None))
 
     def _passes(self, document: Document) -> bool:

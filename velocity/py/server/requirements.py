@@ -40,6 +40,8 @@ def requirements(call: WireCall, default: Default | None) -> Iterable[Requiremen
     own = Role.ADMIN if internal_write else _ROLE_FOR[method.access], _name_in(call.collection)
     if method.name == "aggregate":
         return own, *_of_pipeline(plain(_first_argument(call, "pipeline"), default))
+    if method.name == "open_cursor" and "pipeline" in call.kwargs:
+        return own, *_of_pipeline(plain(call.kwargs["pipeline"], default))
     return (own,)
 
 

@@ -1,7 +1,7 @@
 """The state of a client's connection, and the calls whose wire form differs from the public method.
 
-Scans and transactions keep their state in the client. Only a watch and a backup are kept here, for
-as long as the connection lasts.
+Scans and transactions keep their state in the client. Only a watch, a backup and a cursor are kept
+here, for as long as the connection lasts.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.language.arguments import id_range
 from velocity.py.server.backups import INTERRUPTED, BackupStream
+from velocity.py.server.cursors import ServedCursor, lost_cursor
 from velocity.py.server.watch_request import Changes, ServedWatch, WatchIsIdle, WatchRequest
 from velocity.py.server.watch_retention import retain_changes
 
@@ -38,6 +39,7 @@ class Session:
         self.idle_engine = idle_engine
         self.watch: ServedWatch | None = None
         self.backup: BackupStream | None = None
+        self.cursor: ServedCursor | None = None
         self.closed = False
 
     def close(self) -> None:
@@ -48,6 +50,8 @@ class Session:
             self.watch.close()
         if self.backup is not None:
             self.backup.close()
+        if self.cursor is not None:
+            self.cursor.close()
 
 
 def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
@@ -146,6 +150,34 @@ def _scan_page(
     return page if ids else QueryResult(page, False, 0), more
 
 
+def _open_cursor(
+    collection: Collection,
+    session: Session,
+    *,
+    batch_size: Any,
+    consistency: Any = None,
+    **query: Any,
+) -> Any:
+    """Replace the session's cursor, and return the first batch of the new one."""
+    collection._check_level(consistency, False)
+    cursor = ServedCursor(collection, query, batch_size)
+    before, session.cursor = session.cursor, cursor
+    if before is not None:
+        before.close()
+    if session.closed:  # checked afterwards, in case of a concurrent close
+        cursor.close()
+    return cursor.read(collection, 0)
+
+
+def _read_cursor(
+    collection: Collection, session: Session, *, number: Any, consistency: Any = None
+) -> Any:
+    """Return the next batch. A node has already acted on `consistency`."""
+    if session.cursor is None:
+        raise lost_cursor()
+    return session.cursor.read(collection, number)
+
+
 def _watch(
     collection: Collection, session: Session, filter: Any, since: Any, seconds: float
 ) -> Changes:
@@ -196,7 +228,9 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "create_collection": _create_collection,
     "expire": _expire,
     "load": _load,
+    "open_cursor": _open_cursor,
     "read_backup": _read_backup,
+    "read_cursor": _read_cursor,
     "scan": _scan,
     "scan_bounds": _scan_bounds,
     "scan_page": _scan_page,

@@ -19,6 +19,8 @@ LEVELS = {JOBS: "strong", LOCKS: "quorum", SCRATCH: "strong"}
 EXEMPT = {
     "scan_bounds": "a step of scan",
     "scan_page": "a step of scan",
+    "open_cursor": "a step of cursor",
+    "read_cursor": "a step of cursor",
     "commit": "a step of transaction",
     "validate": "a step of transaction",
     "read_backup": "a step of backup",
@@ -65,6 +67,8 @@ _ARGUMENTS: dict[str, Callable[[Arguments], Given]] = {
     "count": lambda a: _given(a.filter()),
     "distinct": lambda a: _given("rank", a.filter()),
     "aggregate": lambda a: _given(a.pipeline()),
+    "cursor": lambda a: _given(a.filter(), a.sort(), a.limit(), batch_size=3),
+    "aggregate_cursor": lambda a: _given(a.pipeline(), batch_size=3),
     "search": lambda a: _given(a.state()),
     "find_one_and_update": lambda a: _given(
         a.filter(), a.update(), a.sort(), a.flag(), a.flag(), ttl=a.ttl()
@@ -123,6 +127,7 @@ _SCENARIOS = {
     "transaction": _transaction, "watch": _watch, "memoize": _memoize, "put_arrow": _put_arrow,
     "load": _load,
 }  # fmt: skip
+_LAZY = "scan", "cursor", "aggregate_cursor", "__iter__", "keys", "values", "items"
 DRAWN = sorted({*_ARGUMENTS, *_SCENARIOS})
 
 # Relative frequencies. Other writes have WRITE_WEIGHT, and the remaining methods 1.
@@ -177,7 +182,7 @@ class Workload:
         args, kwargs = _ARGUMENTS[name](arguments)
         handle = db if method.target is Target.DATABASE else db[arguments.collection()]
         result = method.invoke(handle, *args, **kwargs)
-        if name in ("scan", "__iter__", "keys", "values", "items"):  # these are lazy
+        if name in _LAZY:
             list(result)
 
 

@@ -44,6 +44,7 @@ cdef class IndexWalk:
         if self.q.done:
             return None
         self.collection._check()
+        check_limits()
         with nogil:
             status = engine_enter(self.q.e)
             self.q.entered = not status
@@ -87,6 +88,7 @@ cdef class TableWalk:
         if self.s.walk.done:
             return None
         c._check()
+        check_limits()
         with nogil:
             status = engine_enter(c.e)
             if not status:
@@ -142,7 +144,8 @@ cdef class Sorter:
                 for i in range(start, self.taken)]
 
 
-def reread(CollectionBase collection not None, list headers not None, Py_ssize_t start, size_t size):
+def reread(CollectionBase collection not None, list headers not None, Py_ssize_t start,
+           size_t size):
     """Read the current documents of `size` headers from index `start`, with None for a missing one.
 
     Return them, and the size for the next call, which is smaller after large documents.
@@ -151,8 +154,17 @@ def reread(CollectionBase collection not None, list headers not None, Py_ssize_t
     cdef list documents = [], some = headers[start:start + min(size, <size_t>REREAD_MAX)]
     cdef size_t i, count = len(some)
     collection._check()
+    check_limits()
     for i in range(count):
         keys[i].id = record_id((<Document?>some[i])._record)
         keys[i].id_size = record_id_size((<Document>some[i])._record)
     collection._read_keys(keys, count, False, True, documents)
     return documents, next_size(size, [each for each in documents if each is not None])
+
+
+def selector(QueryBase collection not None, fields):
+    """Return a function that projects a stored document, or None if that requires Python."""
+    cdef _Selection selection = collection._selection(fields)
+    if selection is None:
+        return None
+    return lambda document: selection.part(collection, (<Document?>document)._record)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping, Set
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,8 @@ from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.backends.storage import reads, writes
 from velocity.py.backends.storage.primitives import CatalogEntry
+from velocity.py.backends.storage.streams import stream
+from velocity.py.language.arguments import Sort
 from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
@@ -55,6 +57,17 @@ class StorageCollection(CollectionHandle):
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         return reads.count(self._backend, self, filter)
+
+    def _stream(
+        self,
+        call: str,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+        names: Set[str] | None = None,
+    ) -> Generator[Document, None, None]:
+        yield from stream(self._backend, self, filter, order, skip, limit)
 
     def _write_if(self, op: Op) -> Document | None:
         try:

@@ -106,7 +106,7 @@ def find(
     check_sort(order)
     by_id = bool(order) and order[0][0] == ID
     stop = None if limit is None else min(skip + limit, sys.maxsize)
-    found, scanned = _matches(backend, collection, filter, by_id and order[0][1] < 0)
+    found, scanned = matching(backend, collection, filter, by_id and order[0][1] < 0)
     if order and not (by_id and scanned):
 
         def key(record: Record) -> bytes:
@@ -123,7 +123,7 @@ def count(backend: StorageBackend, collection: Collection, filter: Mapping[str, 
     """Collection.count."""
     backend.check_open()
     if filter:
-        total = sum(1 for _ in _matches(backend, collection, filter, False)[0])
+        total = sum(1 for _ in matching(backend, collection, filter, False)[0])
     else:
         total = backend.count_records(collection._number, time.time_ns())
     if not total:
@@ -131,7 +131,7 @@ def count(backend: StorageBackend, collection: Collection, filter: Mapping[str, 
     return total
 
 
-def _matches(
+def matching(
     backend: StorageBackend, collection: Collection, filter: Mapping[str, Any], reverse: bool
 ) -> tuple[Iterable[Record], bool]:
     """Return the live matches, and whether they are in the order of their ids, or its reverse."""
