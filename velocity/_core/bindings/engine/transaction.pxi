@@ -1,8 +1,11 @@
 # TransactionBase: a transaction's calls by id, on encoded documents. Included by engine.pyx.
 #
-# It is mixed into py/api/transaction.py's Transaction and keeps the same state, except that a
-# buffered write is a Document with a record, which has a version but no times. Each method handles
-# the common case, and otherwise calls the inherited one, which also raises most errors.
+# It is mixed into py/api/transaction.py's Transaction. Each method handles the common case, and
+# otherwise calls the inherited one, which also raises most errors. A buffered write is a Document
+# with a record, which has a version but no times.
+#
+# Creating the dicts of Transaction costs as much as a write. So the reads and writes are kept as a
+# list of steps, until there are many or an inherited method uses the dicts.
 
 cdef extern from "db/rules.h" nogil:
     vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body,
@@ -25,7 +28,7 @@ cdef extern from "Python.h":
 
 DEF DRAFT_BODY_AT = 1088       # bytes before the body of a draft: a record's header and its id
 DEF DRAFT_STACK_BYTES = 8192
-DEF COMMIT_STACK_WRITES = 16
+DEF TRANSACTION_STEPS_MAX = 32  # steps are searched linearly
 
 cdef object UNSEEN = object()
 
@@ -38,7 +41,6 @@ def begin_transaction(type kind not None, db, Engine engine, dict handles not No
         return None
     cdef TransactionBase t = (<constructible *>kind).tp_new(<constructible *>kind, (), NULL)
     t._db, t._engine, t._handles, t._ended = db, engine, handles, ""
-    t._read, t._written, t._searched, t._ops = {}, {}, {}, []
     return t
 
 
@@ -87,15 +89,86 @@ cdef bint encodes(CollectionBase c, object fields, vel_buffer *out) except -1:
     return True
 
 
+@cython.final
+@cython.no_gc
+@cython.freelist(8)
+cdef class _Step:
+    """A transaction's first read of a document, or a write. `document` is the result."""
+
+    cdef str kind  # of the write, as in Backend.apply; None for a read
+    cdef CollectionBase collection
+    cdef str name, id
+    cdef Document document
+    cdef object ttl
+    cdef _Step next
+
+
+cdef int enter_step(tuple tables, _Step step) except -1:
+    read, written, _, ops = tables
+    if step.kind is None:
+        (<dict>read)[step.name, step.id] = step.document
+    else:
+        (<list>ops).append((step.kind, step.collection, step.id, step.document, step.ttl, None))
+        (<dict>written).setdefault(step.name, {})[step.id] = step.document
+    return 0
+
+
 cdef class TransactionBase:
     """The frequent methods of a Transaction on an embedded database."""
 
     cdef readonly object _db
     cdef public str _ended
-    cdef readonly dict _read, _written, _searched
-    cdef readonly list _ops
     cdef Engine _engine
     cdef dict _handles
+    cdef _Step _first, _last
+    cdef uint32_t _step_count
+    cdef tuple _tables  # (_read, _written, _searched, _ops), which replace the steps; or None
+
+    @property
+    def _read(self):
+        return self._tabulate()[0]
+
+    @property
+    def _written(self):
+        return self._tabulate()[1]
+
+    @property
+    def _searched(self):
+        return self._tabulate()[2]
+
+    @property
+    def _ops(self):
+        return self._tabulate()[3]
+
+    @cython.final
+    cdef tuple _tabulate(self):
+        """Return the tables, after moving the steps into them."""
+        cdef _Step step
+        with cython.critical_section(self):
+            if self._tables is None:
+                self._tables = {}, {}, {}, []
+            step, self._first, self._last = self._first, None, None
+            while step is not None:
+                enter_step(self._tables, step)
+                step = step.next
+            return self._tables
+
+    @cython.final
+    cdef int _add(self, str kind, CollectionBase c, object name, object id, Document document,
+                  object ttl) except -1:
+        cdef _Step step = _Step.__new__(_Step)
+        step.kind, step.collection, step.name, step.id = kind, c, <str>name, <str>id
+        step.document, step.ttl = document, ttl
+        with cython.critical_section(self):
+            if self._tables is not None or self._step_count == TRANSACTION_STEPS_MAX:
+                return enter_step(self._tabulate(), step)
+            if self._last is None:
+                self._first = step
+            else:
+                self._last.next = step
+            self._last = step
+            self._step_count += 1
+        return 0
 
     @cython.final
     cdef CollectionBase _collection(self, object name, object id):
@@ -113,27 +186,24 @@ cdef class TransactionBase:
     @cython.final
     cdef Document _visible(self, CollectionBase c, object name, object id):
         """Like Transaction._document."""
-        written = self._written.get(name)
-        if written is not None:
-            document = (<dict>written).get(id, UNSEEN)
-            if document is not UNSEEN:
-                return document
-        key = name, id
-        document = self._read.get(key, UNSEEN)
+        cdef _Step step
+        document = UNSEEN
+        with cython.critical_section(self):
+            if self._tables is not None:
+                written = (<dict>self._tables[1]).get(name)
+                if written is not None:
+                    document = (<dict>written).get(id, UNSEEN)
+                if document is UNSEEN:
+                    document = (<dict>self._tables[0]).get((name, id), UNSEEN)
+            step = self._first
+            while step is not None:
+                if step.id == <str>id and step.name == <str>name:
+                    document = step.document
+                step = step.next
         if document is UNSEEN:
-            document = self._read[key] = c._read(id, None)
+            document = c._read(id, None)
+            self._add(None, c, name, id, document, None)
         return document
-
-    @cython.final
-    cdef int _buffer(self, str kind, CollectionBase c, object name, object id, Document document,
-                     object ttl) except -1:
-        self._ops.append((kind, c, id, document, ttl, None))
-        written = self._written.get(name)
-        if written is None:
-            self._written[name] = {id: document}
-        else:
-            (<dict>written)[id] = document
-        return 0
 
     @cython.final
     cdef object _write_draft(self, str kind, CollectionBase c, object name, object id,
@@ -155,7 +225,7 @@ cdef class TransactionBase:
             document = draft_document(c, id, version, &converted if status else draft)
         finally:
             buffer_free(&converted)
-        self._buffer(kind, c, name, id, document, ttl)
+        self._add(kind, c, name, id, document, ttl)
         return version
 
     @cython.final
@@ -216,29 +286,35 @@ cdef class TransactionBase:
 
     @cython.final
     cdef bint _commit_encoded(self) except -1:
-        """Like Transaction._commit. Return False to decline."""
-        cdef vel_write writes[COMMIT_STACK_WRITES]
+        """Like Transaction._commit, for the steps. Return False to decline."""
+        cdef vel_write writes[TRANSACTION_STEPS_MAX]
         cdef uint8_t bodies[DRAFT_STACK_BYTES]
-        cdef CollectionBase c
-        cdef Document document
+        cdef _Step first, step
         cdef vel_write *w
-        if self._ended or self._engine._limits or engine_usable(self._engine.e):
+        with cython.critical_section(self):
+            if self._ended or self._tables is not None:
+                return False
+            first = step = self._first  # keeps the collections alive
+        if self._engine._limits or engine_usable(self._engine.e):
             return False
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
         buffer_borrow(&batch.writes, <uint8_t *>writes, sizeof(writes))
         buffer_borrow(&batch.bodies, bodies, sizeof(bodies))
-        for handle, expected in self._searched.values():
-            batch.add_op("unchanged", handle, None, None, None, expected)
-        for (name, id), document in self._read.items():
-            c = self._collection(name, id)
-            if c is None or (document is not None and document._record == NULL):
+        while step is not None:
+            if collection_dropped(step.collection.c):
                 return False
-            batch.ids.append(c)  # a concurrent drop removes it from the cache
-            w = batch.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
-            w.flags = WRITE_IF_STAMP
-            w.expected_stamp = 0 if document is None else record_stamp(document._record)
+            if step.kind is None:
+                w = batch.add(step.collection, step.id, WRITE_CHECK, REQUIRE_NONE, None, None)
+                w.flags = WRITE_IF_STAMP
+                if step.document is not None:
+                    w.expected_stamp = record_stamp(step.document._record)
+            step = step.next
         self._ended = "has already been committed"
-        batch.add_ops(self._ops)
+        step = first
+        while step is not None:
+            if step.kind is not None:
+                batch.add_op(step.kind, step.collection, step.id, step.document, step.ttl, None)
+            step = step.next
         batch.run()
         return True
 
@@ -289,5 +365,5 @@ cdef class TransactionBase:
             return super(TransactionBase, self).delete(collection, id)
         if self._visible(c, collection, id) is None:
             return False
-        self._buffer("delete", c, collection, id, None, None)
+        self._add("delete", c, collection, id, None, None)
         return True
