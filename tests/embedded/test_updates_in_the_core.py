@@ -150,7 +150,8 @@ def test_each_kind_of_call_runs_in_the_core(general):
         assert c.update("d", update) == 2
         assert c.update_where({"u": 1}, update) == 1
         assert db.batch([BatchOperation("update", "c", "d", update)] * 2) == [4, 5]
-        assert c["d"] == {"u": 1, "a": {"n": 4}, "log": [1] * 4}
+        assert c.find_one_and_update({"_id": "d"}, update).version == 6
+        assert c["d"] == {"u": 1, "a": {"n": 5}, "log": [1] * 5}
         assert c["d"].expires == expires and not general
 
 
@@ -228,7 +229,11 @@ def test_concurrent_edits_lose_nothing(store, general):
 
     def work(worker):
         for n in range(100):
-            c.update("d", {"$inc": {"a.n": 1}, "$push": {f"by.w{worker}": n}})
+            update = {"$inc": {"a.n": 1}, "$push": {f"by.w{worker}": n}}
+            if worker:
+                c.update("d", update)
+            else:
+                c.find_one_and_update({"_id": "d"}, update)
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(work, range(4), timeout=DEADLINE))

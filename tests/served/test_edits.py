@@ -30,7 +30,10 @@ read(0, byte, 1)
 DIE_IN_THE_SYNC = """
 import os, signal
 from velocity._core import engine
-engine.file_watch(lambda point, *_: point == "sync" and os.kill(os.getpid(), signal.SIGKILL))
+def die(point, *_, c=db["c"]):
+    if point == "sync" and c["d"].version == 3:
+        os.kill(os.getpid(), signal.SIGKILL)
+engine.file_watch(die)
 """
 
 

@@ -59,6 +59,11 @@ class CompiledUpdate:
                 self._change = read_update(update, filter, plain(array_filters, default))
         return self._change
 
+    def edit_program(self) -> Any:
+        """The update as the core applies it, or None if it cannot."""
+        update, _, array_filters = self.given
+        return self._collection._edit_program(update) if array_filters is None else None
+
     def write_of(self, document: Document) -> tuple[str, Mapping[str, Any]]:
         """An "update" with the fields to merge, or a "rewrite" with all new fields."""
         update, _, array_filters = self.given
@@ -69,6 +74,9 @@ class CompiledUpdate:
 
     def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
         """Return the updated document, or None if it has changed since it was read."""
+        if (program := self.edit_program()) is not None:
+            with suppress(*EDIT_FAILURES):
+                return self._collection._rewrite(document, program, ttl)
         kind, fields = self.write_of(document)
         return self._collection._rewrite(document, fields, ttl, kind == "update")
 
@@ -176,8 +184,7 @@ def take(collection: Collection, filter: Filter, sort: Any) -> Document | None:
 def update_where(
     collection: Collection, filter: Filter, update: CompiledUpdate, limit: int | None, upsert: bool
 ) -> int:
-    changes, _, array_filters = update.given
-    program = collection._edit_program(changes) if array_filters is None else None
+    program = update.edit_program()
 
     def write(filter: Filter) -> int:
         if program is not None:
