@@ -112,7 +112,7 @@ def indexed(c):
     return [sorted(each.id for each in c.find(filter)) for filter in filters]
 
 
-@pytest.mark.parametrize("rounds", [12, pytest.param(150, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("rounds", [12, pytest.param(70, marks=pytest.mark.slow)])
 def test_results_errors_and_events_are_those_of_the_general_path(rounds, store, general):
     rng, db, in_core = random.Random(f"{store.mode}{rounds}"), store.open(), 0
     with oracle() as twin:

@@ -98,5 +98,6 @@ def update(rng: random.Random, fields: dict) -> dict:
     made: dict = {}
     for operator in rng.choices(OPERATORS, k=rng.choice([1, 1, 1, 2, 3])):
         path, stored = _target(rng, operator, fields)
+        path = path[:1000]  # the core's limit is 1,024 bytes
         made.setdefault(operator, {})[path] = _argument(rng, operator, stored)
     return made
