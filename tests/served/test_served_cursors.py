@@ -11,7 +11,7 @@ import pytest
 import velocity
 from support.access import GRANTS
 from support.processes.programs import Program
-from support.waiting import DEADLINE, eventually, read_some
+from support.waiting import DEADLINE, eventually
 from velocity import MemoryLimitError, PermissionDeniedError, QueryError, UnavailableError
 from velocity.py.api.methods import METHODS, WIRE_METHODS
 from velocity.py.server import cursors
@@ -114,10 +114,17 @@ def test_a_restart_of_the_server_is_an_error(tmp_path):
 def test_a_failover_of_a_shared_directory_is_an_error(tmp_path):
     with velocity.open(tmp_path / "data", share=True) as owner:
         filled(owner)
-        command = [sys.executable, "-c", GUEST, tmp_path / "data", str(DEADLINE)]
+        command = [
+            sys.executable,
+            "-c",
+            GUEST,
+            tmp_path / "data",
+            tmp_path / "ready",
+            str(DEADLINE),
+        ]
         guest = Program(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         try:
-            assert read_some(guest.stdout.fileno()).startswith(b"open")
+            eventually((tmp_path / "ready").exists)
             owner.close()
             assert b"the cursor was lost" in guest.communicate(timeout=DEADLINE)[0]
         finally:
@@ -127,9 +134,9 @@ def test_a_failover_of_a_shared_directory_is_an_error(tmp_path):
 
 GUEST = """
 import sys, velocity
-with velocity.open(sys.argv[1], share=True, timeout=float(sys.argv[2])) as db:
+with velocity.open(sys.argv[1], share=True, timeout=float(sys.argv[3])) as db:
     cursor = db["jobs"].cursor(batch_size=5)
-    print("open", flush=True)
+    open(sys.argv[2], "w").close()
     sys.stdin.read()
     try:
         list(cursor)

@@ -129,6 +129,9 @@ class Query:
             yield from self.find()
             return
         request = Request(self._total_order())
+        if not request.order and names is None and set(self.translation.query) <= {ID}:
+            # This reads no snapshot, so the natural order would repeat a reinserted document.
+            request = Request(((ID, 1),))
         if self.translation.exact:
             request = Request(request.order, self.skip, self.limit)
         with closing(self._matches(request, names)) as records:

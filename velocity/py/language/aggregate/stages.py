@@ -9,10 +9,9 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity._core.limits import held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.expressions.registry import Expression, Scope
-from velocity.py.language.expressions.sort import Sort
+from velocity.py.language.expressions.sort import Sort, sorted_first
 from velocity.py.language.expressions.values import (
     Fields,
     checked_mapping,
@@ -131,8 +130,7 @@ def _sample(context: Context, spec: Any) -> Stage:
     size = checked_count(context.at("size"), context.compiler.parts(spec, ("size",))["size"], 1)
 
     def sample(documents: Iterable[Fields]) -> list[Fields]:
-        found = list(held(documents))
-        return random.sample(found, min(size, len(found)))
+        return sorted_first(documents, lambda _: random.randbytes(8), size)
 
     return sample
 
