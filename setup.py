@@ -55,7 +55,6 @@ EXTENSIONS = {
     "codec": ("base", "value", "python"),
     "document": ("base", "value", "python"),
     "filter": ("base", "value", "python", "eval"),
-    "grouping": ("base", "value", "python", "eval"),
     "limits": ("base",),
     "waiting": ("base",),
     "testing.memory": ("base", "heap"),

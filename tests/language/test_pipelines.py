@@ -218,6 +218,7 @@ def test_explain_reports_the_stages_that_are_pushed_down(sales, db):
     assert plan["pipeline"] == {
         "pushed_down": ["$match", "$sort", "$limit"],
         "remaining": ["$unset", "$sort", "$limit", "$out"],
+        "native": ["$match", "$sort", "$limit", "$unset"],
     }
     assert (plan["plan"], plan["order"], plan["returned"]) == ("index", "index", 2)
     assert "never" not in db

@@ -112,6 +112,7 @@ def test_explain_reports_both_parts_of_a_pipeline(shop, jobs, pipeline, pushed_d
     assert plan["pipeline"] == {
         "pushed_down": names[:pushed_down],
         "remaining": names[pushed_down:],
+        "native": [],
     }
     assert (plan["index"], plan["returned"]) == (["by n"], returned)
     assert plan["mongodb"]["filter"] == MATCH["$match"]
@@ -121,7 +122,7 @@ def test_explain_reports_both_parts_of_a_pipeline(shop, jobs, pipeline, pushed_d
 def test_a_group_behind_a_filter_of_our_engine_is_not_pushed_down(jobs):
     pipeline = [{"$match": {"n": {"$lt": 40}, **EVEN}}, {"$group": {"_id": "$state"}}]
     plan = jobs.explain(pipeline=pipeline)
-    assert plan["pipeline"] == {"pushed_down": ["$match"], "remaining": ["$group"]}
+    assert plan["pipeline"] == {"pushed_down": ["$match"], "remaining": ["$group"], "native": []}
     assert (plan["mongodb"]["returned"], plan["returned"]) == (40, 20)
     assert plan["engine"]["filter"] == ["$expr"]
 

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 import velocity
 from support.models import naive_aggregate as naive
-from velocity.py.embedded import group_pushdown
 from velocity.py.language.aggregate.registry import Context, compile_stages
+from velocity.py.language.aggregate.simple_group import simple_group
 from velocity.py.language.expressions.compiler import Compiler
 
 NAMES = "abcd"
@@ -193,10 +193,10 @@ def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, gr
     assert close(staged, expected)
 
 
-def test_simple_group_is_pushed_down_to_the_core():
+def test_simple_group_is_described_for_a_server():
     context = Context(Compiler(""), database=object())
     [group] = compile_stages(context, [{"$group": {"_id": "$a.b", "n": {"$count": {}}}}])
-    assert group_pushdown.core_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
+    assert simple_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
 
 
 @pytest.mark.slow

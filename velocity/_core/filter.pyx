@@ -30,6 +30,7 @@ cdef extern from "value/value_order.h" nogil:
 cdef extern from "eval/filter.h" nogil:
     vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text, size_t size,
                                   uint32_t flags)
+    vel_status filter_set_program(vel_filter *f, uint32_t node, const uint8_t *code, size_t size)
 
 cdef extern from "Python.h":
     Py_UCS4 PyUnicode_READ_CHAR(object text, Py_ssize_t at)
@@ -280,8 +281,8 @@ cdef class Filter:
         return 0
 
     cdef int _expression(self, uint32_t parent, object spec, int depth) except -1:
-        """Compile an expression that must be true. The core evaluates comparisons of fields and
-        their boolean combinations.
+        """Compile an expression that must be true. Comparisons of fields and their boolean
+        combinations become nodes, and other expressions programs for the evaluator.
         """
         cdef uint32_t node
         if type(spec) is dict and len(spec) == 1 and depth < FILTER_DEPTH_MAX:
@@ -295,7 +296,11 @@ cdef class Filter:
                     self._expression(node, each, depth + 1)
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
-        self.f.nodes[node].text = self._add_predicate(DOCUMENT_OPERATORS["$expr"](spec))
+        condition = DOCUMENT_OPERATORS["$expr"](spec)
+        self.f.nodes[node].text = self._add_predicate(condition)
+        code = condition.code()
+        if code is not None:
+            self._check(filter_set_program(&self.f, node, <const uint8_t *><bytes>code, len(code)))
         return 0
 
     cdef bint _order(self, uint32_t parent, str op, object sides) except -1:

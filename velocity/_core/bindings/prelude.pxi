@@ -20,7 +20,6 @@ from velocity._core.filter cimport (
     Filter, engine_scan_next, filter_decide, filter_new, filter_resolve, vel_filter, vel_scan,
     vel_walk,
 )
-from velocity._core.grouping cimport Grouping, grouping_new, vel_group
 
 import errno
 import math
@@ -45,10 +44,6 @@ cdef extern from "keydir/read.h" nogil:
     void slab_release(slab_mapping *m)
     vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                                 size_t id_size, const uint8_t **record, slab_mapping **held)
-
-cdef extern from "query/group_scan.h" nogil:
-    vel_status engine_group_next(vel_engine *e, vel_collection *c, vel_walk *walk,
-                                 vel_filter *filter, vel_group *group, vel_error *error)
 
 cdef extern from "eval/sort.h" nogil:
     ctypedef struct vel_sort:

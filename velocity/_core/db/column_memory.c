@@ -7,7 +7,7 @@ void cached_column_clear(cached_column *column) {
     free(column->types);
     free(column->values);
     codes_free(&column->codes);
-    *column = (cached_column){.number = column->number, .uncacheable = column->uncacheable,
+    *column = (cached_column){.path = column->path, .uncacheable = column->uncacheable,
                               .read_at = column->read_at};
 }
 
@@ -124,8 +124,8 @@ bool column_cache_trim(vel_engine *e, int64_t before) {
     }
 }
 
-cached_column *cached_column_find(column_cache *x, uint32_t number) {
+cached_column *cached_column_find(column_cache *x, column_path path) {
     for (uint32_t i = 0; i < x->count; i++)
-        if (x->columns[i].number == number) return &x->columns[i];
+        if (x->columns[i].path == path) return &x->columns[i];
     return NULL;
 }

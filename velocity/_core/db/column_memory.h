@@ -11,8 +11,14 @@
 
 #define COLUMN_CACHE_MAX 16u  /* cached or tracked fields per collection */
 
+/* The name numbers of a path through objects, 16 bits each, from the lowest. The path of a
+ * top-level field is thus its number. 0 is no path. */
+typedef uint64_t column_path;
+#define COLUMN_PATH_BITS 16
+VEL_INLINE uint32_t column_path_first(column_path path) { return (uint16_t)path; }
+
 typedef struct {
-    uint32_t number;           /* name number of the field */
+    column_path path;
     bool populated;            /* has rows; otherwise requested only once, or uncacheable */
     bool uncacheable;          /* its values cannot be cached */
     int64_t read_at;           /* atomic: time of the last request, monotonic ns */
@@ -24,7 +30,7 @@ typedef struct {
 typedef struct column_cache {
     cached_column columns[COLUMN_CACHE_MAX];
     uint32_t count;
-    uint64_t mask;             /* bit (number % 64) is set for each cached column */
+    uint64_t mask;             /* bit (first number % 64) is set for each cached column */
     uint32_t *tags;            /* [capacity] tags of the documents (table.h) */
     size_t rows, capacity;
     uint64_t changes;          /* the collection's change_count that the rows reflect */
@@ -41,7 +47,7 @@ void column_cache_free(vel_engine *e, vel_collection *c);
 bool column_cache_trim(vel_engine *e, int64_t before);
 
 /* Returns NULL if the field has no column. */
-cached_column *cached_column_find(column_cache *x, uint32_t number);
+cached_column *cached_column_find(column_cache *x, column_path path);
 /* Free a column's values but keep tracking its field. */
 void cached_column_clear(cached_column *column);
 /* Reserve `capacity` rows in all cached columns. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM.

@@ -50,7 +50,8 @@ typedef enum {
                                  * one at order.path or with `value`. order.signs has a bit for each
                                  * accepted outcome. If a path crosses a list, Python evaluates
                                  * condition order.text */
-    FILTER_DOCUMENT             /* Python evaluates condition `text` on the entire document */
+    FILTER_DOCUMENT             /* Python evaluates condition `text` on the entire document, unless
+                                 * `program` decides it */
 } filter_op;
 
 typedef enum { FILTER_NO, FILTER_YES, FILTER_MAYBE } filter_result;
@@ -73,6 +74,7 @@ typedef struct {
     uint32_t value, value_count;       /* in values; IN: sorted */
     value_parts parts;          /* of the only value, once sealed */
     vel_pattern *pattern;       /* of FILTER_TEXT; owned, may be NULL */
+    struct vel_program *program;  /* of FILTER_DOCUMENT; owned, may be NULL */
     union {
         uint32_t types;
         uint64_t size;
@@ -127,6 +129,9 @@ vel_status filter_add(vel_filter *f, uint32_t parent, filter_op op, uint32_t *ou
  * Returns VEL_OK or VEL_E_NOMEM. */
 vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text, size_t size,
                               uint32_t flags);
+/* Give a FILTER_DOCUMENT node a program (program.h) whose one output is the condition, so that
+ * Python is called only for the documents that it declines. Returns as program_open does. */
+vel_status filter_set_program(vel_filter *f, uint32_t node, const uint8_t *code, size_t size);
 /* Add a path. *out gets the number for the `path` of nodes. Returns as path_compile does, or
  * VEL_E_TOO_LARGE above FILTER_NODES_MAX. */
 vel_status filter_add_path(vel_filter *f, const uint8_t *dotted, size_t size, uint32_t *out);

@@ -1,6 +1,7 @@
 /* filter_build.c: building filters. Evaluating them is in filter_match.c. See filter.h. */
 #include "eval/filter.h"
 
+#include "eval/program.h"
 #include "value/value_order.h"
 
 vel_status filter_open(vel_filter *f, const vel_names *names) {
@@ -15,7 +16,11 @@ vel_status filter_open(vel_filter *f, const vel_names *names) {
 
 void filter_close(vel_filter *f) {
     for (uint32_t i = 0; i < f->path_count; i++) path_free(&f->paths[i]);
-    for (uint32_t i = 0; i < f->node_count; i++) free(f->nodes[i].pattern);
+    for (uint32_t i = 0; i < f->node_count; i++) {
+        free(f->nodes[i].pattern);
+        if (f->nodes[i].program) program_close(f->nodes[i].program);
+        free(f->nodes[i].program);
+    }
     free(f->nodes);
     free(f->paths);
     free(f->values);
@@ -42,6 +47,13 @@ vel_status filter_set_pattern(vel_filter *f, uint32_t node, const uint8_t *text,
                               uint32_t flags) {
     vel_status status = pattern_compile(text, size, flags, &f->nodes[node].pattern);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+vel_status filter_set_program(vel_filter *f, uint32_t node, const uint8_t *code, size_t size) {
+    vel_program *p = f->nodes[node].program = malloc(sizeof *p);
+    if (!p) return VEL_E_NOMEM;
+    vel_status status = program_open(p, f->names, code, size, 0, 0);
+    return !status && program_output(p)->count != 1 ? VEL_E_INVALID : status;
 }
 
 vel_status filter_add_path(vel_filter *f, const uint8_t *dotted, size_t size, uint32_t *out) {

@@ -1,6 +1,7 @@
 /* filter_match.c: evaluating filters. See filter.h. */
 #define _GNU_SOURCE  /* memmem */
 #include "eval/filter.h"
+#include "eval/evaluator.h"
 #include "value/value_order.h"
 
 /* One evaluation. */
@@ -271,6 +272,12 @@ static filter_result test_document(evaluation *e, uint32_t condition, const subj
     return result_of(matches > 0);
 }
 
+static filter_result test_program(evaluation *e, const filter_node *n, const subject *on) {
+    filter_result result =
+        n->program && on->body ? evaluator_test(n->program, on->body, on->size) : FILTER_MAYBE;
+    return result == FILTER_MAYBE ? test_document(e, n->text, on) : result;
+}
+
 static filter_result is_ordered(evaluation *e, const filter_node *n, const subject *on) {
     const vel_filter *f = e->f;
     const uint8_t *a_end = NULL, *b_end = NULL, *a, *b;
@@ -309,7 +316,7 @@ static filter_result evaluate(evaluation *e, const filter_node *n, const subject
     if (n->op == FILTER_AND) return negate(n, combine(e, n->first, on, FILTER_NO));
     if (n->op == FILTER_OR) return negate(n, combine(e, n->first, on, FILTER_YES));
     if (n->op == FILTER_ORDER) return negate(n, is_ordered(e, n, on));
-    if (n->op == FILTER_DOCUMENT) return negate(n, test_document(e, n->text, on));
+    if (n->op == FILTER_DOCUMENT) return negate(n, test_program(e, n, on));
     return negate(n, n->path ? along_path(e, n, on) : test_value(e, n, on->value, on->end));
 }
 

@@ -1,342 +1,277 @@
 /* group.c: see group.h. */
 #include "eval/group.h"
 
-#include <math.h>
+#include "base/limits.h"
+#include "value/value_inline.h"
 
-#include "value/value_key.h"
-#include "value/value_order.h"
-#include "value/value_write.h"
-#include "base/xxh3.h"
+#define CHUNK 512u          /* rows whose groups are found at a time */
+#define MEMO_BITS 11
+#define MEMO_ROWS_MIN 64u   /* smaller batches do not allocate the memos */
+#define TAG_MISSING 0x20    /* a missing part of a stored key; no value has this tag */
 
-#define GROUP_CAPACITY_MIN 64u
-#define GROUP_KEY_OTHER 0x00    /* precedes the order key of a list or object inside a key */
-
-vel_status group_open(vel_group *g, const vel_names *names, uint32_t path_count,
-                      uint32_t key_count, bool compound, uint32_t field_count) {
-    *g = (vel_group){.names = names, .names_seen = UINT32_MAX};
-    if (path_count > GROUP_PATHS_MAX || field_count > GROUP_FIELDS_MAX) return VEL_E_TOO_LARGE;
-    g->paths = calloc(path_count + 1, sizeof *g->paths);
-    g->fields = calloc(field_count + 1, sizeof *g->fields);
-    g->slots = calloc(2 * GROUP_CAPACITY_MIN, sizeof *g->slots);
-    if (!g->paths || !g->fields || !g->slots) return VEL_E_NOMEM;
-    g->path_count = path_count;
+vel_status group_open(vel_group *g, const vel_names *names, uint32_t key_count, bool compound,
+                      const uint8_t *ops, size_t field_count) {
+    *g = (vel_group){.names = names, .compound = compound};
+    if (key_count > GROUP_INPUTS_MAX || field_count > GROUP_INPUTS_MAX - key_count ||
+        (compound ? !key_count : key_count > 1))
+        return VEL_E_INVALID;
+    for (size_t i = 0; i < field_count; i++)
+        if ((g->ops[i] = ops[i]) >= GROUP_OPS) return VEL_E_INVALID;
     g->key_count = key_count;
-    g->compound = compound;
-    g->field_count = field_count;
-    g->slot_mask = 2 * GROUP_CAPACITY_MIN - 1;
+    g->field_count = (uint32_t)field_count;
     return VEL_OK;
 }
 
-void group_close(vel_group *g) {
-    for (uint32_t i = 0; i < g->path_count; i++) path_free(&g->paths[i]);
-    free(g->paths);
-    free(g->fields);
-    free(g->groups);
-    free(g->states);
-    free(g->slots);
-    buffer_free(&g->key);
+void group_clear(vel_group *g) {
+    key_table_free(&g->keys);
+    key_table_free(&g->sets);
     buffer_free(&g->bytes);
-    *g = (vel_group){0};
+    buffer_free(&g->scratch);
+    free(g->ids);
+    free(g->states);
+    free(g->memos);
+    g->ids = NULL;
+    g->states = NULL;
+    g->memos = NULL;
+    g->capacity = 0;
 }
 
-/* --- finding the values ----------------------------------------------------------------------- */
+uint32_t group_input_count(const vel_group *g) {
+    uint32_t count = g->key_count;
+    for (uint32_t i = 0; i < g->field_count; i++) count += g->ops[i] != GROUP_COUNT;
+    return count;
+}
 
-static void resolve(vel_group *g) {
-    g->names_seen = names_findable(g->names);
-    memset(g->direct, 0, sizeof g->direct);
-    g->direct_count = 0;
-    for (uint32_t i = 0; i < g->path_count; i++) {
-        vel_path *p = &g->paths[i];
-        path_resolve(p, g->names);
-        uint32_t number = p->count == 1 ? atomic_get_relaxed(&p->parts[0].number) : 0;
-        if (!number || number >= GROUP_DIRECT_MAX || g->direct[number]) continue;
-        g->direct[number] = (uint8_t)(i + 1);
-        g->direct_count++;
+static vel_status check_memory(const vel_group *g) {
+    uint64_t each = sizeof *g->ids + g->field_count * sizeof *g->states;
+    return limits_hold(g->keys.count * each + g->bytes.size + key_table_memory(&g->keys) +
+                       key_table_memory(&g->sets));
+}
+
+/* --- finding the groups ----------------------------------------------------------------------- */
+
+VEL_INLINE vel_cell key_part(const vel_group *g, vel_vector part, size_t row) {
+    vel_cell c = vector_get(part, row);
+    return c.type == CELL_MISSING && !g->compound ? cell_null() : c;
+}
+
+/* Initialize the group that the key table has just numbered. */
+static vel_status start_group(vel_group *g, uint32_t group, const vel_vector *key, size_t row) {
+    if (group == g->capacity) {
+        uint32_t capacity = g->capacity;
+        if (array_reserve(g->ids, group, capacity, 1, 16)) return VEL_E_NOMEM;
+        size_t count = (size_t)capacity * g->field_count + 1;
+        group_state *states = realloc(g->states, count * sizeof *states);
+        if (!states) return VEL_E_NOMEM;
+        g->states = states;
+        g->capacity = capacity;
     }
-}
-
-static bool is_direct(const vel_group *g, uint32_t i) {
-    const vel_path *p = &g->paths[i];
-    uint32_t number = p->count == 1 ? atomic_get_relaxed(&p->parts[0].number) : 0;
-    return number && number < GROUP_DIRECT_MAX && g->direct[number] == i + 1;
-}
-
-/* Fill g->found. Returns false if a path crosses a list. */
-static bool find_values(vel_group *g, const uint8_t *body, size_t size) {
-    memset(g->found, 0, g->path_count * sizeof *g->found);
-    vel_fields it;
-    vel_field f;
-    uint32_t left = g->direct_count;
-    if (left && fields_begin(&it, body, size) == VEL_OK) {
-        while (left && fields_next(&it, &f) == VEL_OK) {
-            uint32_t path = f.number < GROUP_DIRECT_MAX ? g->direct[f.number] : 0;
-            if (!path) continue;
-            g->found[path - 1] = (group_value){f.value, f.next};
-            left--;
-        }
+    memset(g->states + (size_t)group * g->field_count, 0, g->field_count * sizeof *g->states);
+    g->ids[group] = g->bytes.size;
+    for (uint32_t i = 0; i < g->key_count; i++) {
+        vel_cell c = key_part(g, key[i], row);
+        if (c.type == CELL_MISSING ? buffer_reserve(&g->bytes, 1) : cell_append(c, &g->bytes))
+            return VEL_E_NOMEM;
+        if (c.type == CELL_MISSING) g->bytes.data[g->bytes.size++] = TAG_MISSING;
     }
-    if (g->direct_count == g->path_count) return true;
-    for (uint32_t i = 0; i < g->path_count; i++) {
-        bool list;
-        if (is_direct(g, i)) continue;
-        group_value *found = &g->found[i];
-        found->at = path_find(&g->paths[i], body, size, &found->end, &list);
-        if (list) return false;
-    }
-    return true;
-}
-
-/* --- keys ------------------------------------------------------------------------------------- */
-
-static vel_status append(vel_buffer *out, const void *bytes, size_t size) {
-    vel_status status = buffer_reserve(out, size);
-    if (status) return status;
-    if (size) memcpy(out->data + out->size, bytes, size);
-    out->size += size;
     return VEL_OK;
 }
 
-/* Append one part of a key in a prefix-free form whose bytes are equal exactly if the values
- * are. */
-static vel_status append_part(const vel_group *g, group_value v, vel_buffer *out) {
-    uint8_t scratch[9], *end = scratch;
-    switch (*v.at) {
-    case TAG_F64: {
-        double d = load_f64(v.at + 1);
-        if (d >= -9223372036854775808.0 && d < 9223372036854775808.0 && d == (double)(int64_t)d)
-            end = int_write(scratch, (int64_t)d);
-        else {
-            scratch[0] = TAG_F64;
-            store_f64(scratch + 1, d == d ? d : (double)NAN);
-            end = scratch + 9;
+static vel_status find_group(vel_group *g, const vel_vector *key, size_t row, uint32_t *group) {
+    static const uint8_t no_key[] = {TAG_NULL};
+    const uint8_t *bytes = no_key;
+    size_t size = sizeof no_key;
+    uint32_t known = g->keys.count;
+    vel_status status = VEL_OK;
+    if (g->key_count == 1 && key->types[row] == CELL_ENCODED &&
+        *key->values[row].encoded >= TAG_SHORT) {
+        bytes = key->values[row].encoded;  /* a string is its own key */
+        size = 1u + *bytes - TAG_SHORT;
+    } else if (g->key_count) {
+        g->scratch.size = 0;
+        for (uint32_t i = 0; i < g->key_count && !status; i++)
+            status = cell_append_key(g->names, key_part(g, key[i], row), &g->scratch);
+        bytes = g->scratch.data;
+        size = g->scratch.size;
+    }
+    if (!status) status = key_table_add(&g->keys, bytes, size, group);
+    return status || *group < known ? status : start_group(g, *group, key, row);
+}
+
+/* Find the groups of a key with one part, without hashing the cells that were seen recently. */
+static vel_status find_memoized(vel_group *g, vel_vector key, size_t from, size_t rows,
+                                uint32_t *groups) {
+    group_memo *memos = g->memos;
+    for (size_t i = 0; i < rows; i++) {
+        uint8_t type = key.types[from + i];
+        int64_t bits = type > CELL_NULL ? key.values[from + i].integer : 0;
+        uint64_t mixed = (uint64_t)bits * 0x9E3779B97F4A7C15u;
+        group_memo *memo = &memos[mixed >> (64 - MEMO_BITS)];
+        if (vel_likely(memo->bits == bits && memo->type == type && memo->group)) {
+            groups[i] = memo->group - 1;
+            continue;
         }
-        return append(out, scratch, (size_t)(end - scratch));
-    }
-    case TAG_TIME_TZ:
-        scratch[0] = TAG_TIME;
-        memcpy(scratch + 1, v.at + 1, 8);
-        return append(out, scratch, 9);
-    case TAG_LIST8: case TAG_LIST32: case TAG_OBJECT8: case TAG_OBJECT32:
-        scratch[0] = GROUP_KEY_OTHER;
-        if (append(out, scratch, 1)) return VEL_E_NOMEM;
-        return value_key(v.at, v.end, g->names, SIZE_MAX, out);
-    default:
-        return append(out, v.at, (size_t)(v.end - v.at));
-    }
-}
-
-static bool is_plain(const uint8_t *value) {
-    uint8_t tag = *value;
-    return tag >= TAG_SHORT || (tag != TAG_F64 && tag != TAG_TIME_TZ && tag < TAG_LIST8);
-}
-
-static const uint8_t null_value[1] = {TAG_NULL};
-static const uint8_t missing_value[1] = {GROUP_MISSING};
-
-/* Compute the key of the current document, pointing into the body if possible and otherwise into
- * g->key, and the id, which is stored if the group is new. */
-static vel_status make_key(vel_group *g, group_value *key, group_value *id) {
-    if (g->key_count == 0) {
-        *key = *id = (group_value){null_value, null_value + 1};
-        return VEL_OK;
-    }
-    g->key.size = 0;
-    if (!g->compound) {
-        *id = g->found[0].at ? g->found[0] : (group_value){null_value, null_value + 1};
-        *key = *id;
-        if (vel_likely(is_plain(id->at))) return VEL_OK;
-        vel_status status = append_part(g, *id, &g->key);
-        *key = (group_value){g->key.data, g->key.data + g->key.size};
-        return status;
-    }
-    for (uint32_t i = 0; i < g->key_count; i++) {
-        group_value part = g->found[i];
-        if (!part.at) part = (group_value){missing_value, missing_value + 1};
-        vel_status status = append_part(g, part, &g->key);
+        vel_status status = find_group(g, &key, from + i, &groups[i]);
         if (status) return status;
-    }
-    *key = (group_value){g->key.data, g->key.data + g->key.size};
-    *id = (group_value){NULL, NULL};
-    return VEL_OK;
-}
-
-/* --- groups ----------------------------------------------------------------------------------- */
-
-static vel_status grow(vel_group *g) {
-    if (g->group_capacity > UINT32_MAX / 4) return VEL_E_TOO_LARGE;
-    uint32_t capacity = g->group_capacity;
-    if (array_reserve(g->groups, g->group_count, capacity, 1, GROUP_CAPACITY_MIN))
-        return VEL_E_NOMEM;
-    size_t fields = g->field_count ? g->field_count : 1;
-    group_state *states = realloc(g->states, capacity * fields * sizeof *states);
-    if (!states) return VEL_E_NOMEM;
-    g->states = states;
-    if (2 * capacity > g->slot_mask + 1) {
-        uint32_t *slots = calloc(2 * (size_t)capacity, sizeof *slots);
-        if (!slots) return VEL_E_NOMEM;
-        free(g->slots);
-        g->slots = slots;
-        g->slot_mask = 2 * capacity - 1;
-        for (uint32_t i = 0; i < g->group_count; i++) {
-            uint32_t at = (uint32_t)g->groups[i].hash & g->slot_mask;
-            while (slots[at]) at = (at + 1) & g->slot_mask;
-            slots[at] = i + 1;
-        }
-    }
-    g->group_capacity = capacity;
-    return VEL_OK;
-}
-
-/* Append the id of the current document; for a compound key, the values of its parts. */
-static vel_status append_id(vel_group *g, group_value id) {
-    if (id.at) return append(&g->bytes, id.at, (size_t)(id.end - id.at));
-    for (uint32_t i = 0; i < g->key_count; i++) {
-        group_value part = g->found[i];
-        if (!part.at) part = (group_value){missing_value, missing_value + 1};
-        if (append(&g->bytes, part.at, (size_t)(part.end - part.at))) return VEL_E_NOMEM;
+        *memo = (group_memo){bits, groups[i] + 1, type};
     }
     return VEL_OK;
 }
 
-static vel_status insert_group(vel_group *g, uint64_t hash, group_value key, group_value id) {
-    vel_status status = g->group_count == g->group_capacity ? grow(g) : VEL_OK;
-    if (status) return status;
-    size_t key_size = (size_t)(key.end - key.at), at = g->bytes.size;
-    group_entry entry = {.hash = hash, .key = at, .id = at, .key_size = (uint32_t)key_size};
-    if (key_size > UINT32_MAX) return VEL_E_TOO_LARGE;
-    status = append(&g->bytes, key.at, key_size);
-    if (!status && id.at != key.at) {
-        entry.id = g->bytes.size;
-        status = append_id(g, id);
+static vel_status find_groups(vel_group *g, const vel_vector *key, size_t from, size_t rows,
+                              bool stable, uint32_t *groups) {
+    vel_status status = VEL_OK;
+    if (!g->key_count) {
+        memset(groups, 0, rows * sizeof *groups);
+        return g->keys.count ? VEL_OK : find_group(g, key, from, groups);
     }
-    if (status) return status;
-    entry.id_size = (uint32_t)(g->bytes.size - entry.id);
-    memset(g->states + (size_t)g->group_count * g->field_count, 0,
-           g->field_count * sizeof *g->states);
-    g->groups[g->group_count] = entry;
-    uint32_t slot = (uint32_t)hash & g->slot_mask;
-    while (g->slots[slot]) slot = (slot + 1) & g->slot_mask;
-    g->slots[slot] = ++g->group_count;
-    return VEL_OK;
-}
-
-vel_status group_find(vel_group *g, uint32_t *group) {
-    group_value key, id;
-    vel_status status = make_key(g, &key, &id);
-    if (status) return status;
-    size_t size = (size_t)(key.end - key.at);
-    uint64_t hash = xxh3_64(key.at, size, 0);
-    for (uint32_t at = (uint32_t)hash & g->slot_mask; g->slots[at]; at = (at + 1) & g->slot_mask) {
-        const group_entry *entry = &g->groups[*group = g->slots[at] - 1];
-        if (entry->hash == hash && entry->key_size == size &&
-            memcmp(g->bytes.data + entry->key, key.at, size) == 0)
-            return VEL_OK;
+    if (g->key_count == 1 && (stable || key->types[from] != CELL_ENCODED)) {
+        if (!g->memos && rows >= MEMO_ROWS_MIN)
+            g->memos = calloc(1u << MEMO_BITS, sizeof *g->memos);
+        /* An address identifies a value only in a stable batch. */
+        if (g->memos && (stable || !memchr(key->types + from, CELL_ENCODED, rows)))
+            return find_memoized(g, *key, from, rows, groups);
     }
-    *group = g->group_count;
-    return insert_group(g, hash, key, id);
+    for (size_t i = 0; i < rows && !status; i++) status = find_group(g, key, from + i, &groups[i]);
+    return status;
 }
 
 /* --- accumulators ----------------------------------------------------------------------------- */
 
-/* Add v to the compensated sum high + error. */
-static void add_finite(double *high, double *error, double v) {
-    double sum = *high + v, shadow = sum - *high;
-    *error += (*high - (sum - shadow)) + (v - shadow);
-    *high = sum;
+VEL_INLINE vel_cell kept_value(const vel_group *g, const group_state *s) {
+    vel_cell c = s->kept.value;
+    if (c.type == CELL_ENCODED) c.as.encoded = g->bytes.data + s->kept.at;
+    return c;
 }
 
-/* The total of the ints and the finite and non-finite floats, as a double. */
-static double total_of(const group_state *s) {
-    if (s->total.special != 0.0) return s->total.special;  /* also when it is NaN */
-    double high = s->total.high, error = s->total.error;
-    double ints = (double)s->total.ints;
-    add_finite(&high, &error, ints);
-    add_finite(&high, &error, (double)(s->total.ints - (__int128)ints));
-    return isfinite(high) ? high + error : high;
-}
-
-static void add_number(group_state *s, const uint8_t *value) {
-    value_parts v = parts_read(value);
-    if (vel_likely(v.kind == KIND_INT)) {
-        s->total.ints += v.number;
-        s->total.count++;
-    } else if (v.kind == KIND_FLOAT) {
-        s->total.count++;
-        s->total.floats++;
-        if (isfinite(v.real)) add_finite(&s->total.high, &s->total.error, v.real);
-        else s->total.special += v.real;
-    }
-}
-
-/* Replace the stored value if v sorts before it (MIN) or after it (MAX). */
-static vel_status add_best(vel_group *g, group_state *s, group_op op, group_value v) {
-    if (*v.at == TAG_NULL) return VEL_OK;
-    size_t size = (size_t)(v.end - v.at);
-    if (s->best.size) {
-        const uint8_t *best_value = g->bytes.data + s->best.at;
-        int order = value_order(g->names, v.at, v.end, best_value, best_value + s->best.size);
-        if (op == GROUP_MIN ? order >= 0 : order <= 0) return VEL_OK;
-    }
-    if (size > s->best.reserved) {
+static vel_status keep_value(vel_group *g, group_state *s, vel_cell c) {
+    uint8_t unused[CELL_BYTES];
+    size_t size;
+    s->kept.value = c.type == CELL_MISSING ? cell_null() : c;
+    if (c.type != CELL_ENCODED) return VEL_OK;
+    const uint8_t *bytes = cell_encode(c, unused, &size);
+    if (size > s->kept.reserved) {
         size_t reserved = size + size / 2;  /* geometric growth bounds the abandoned space */
-        if (reserved > UINT32_MAX) reserved = size;
         if (buffer_reserve(&g->bytes, reserved)) return VEL_E_NOMEM;
-        s->best.at = g->bytes.size;
-        s->best.reserved = (uint32_t)reserved;
+        s->kept.at = g->bytes.size;
+        s->kept.reserved = reserved;
         g->bytes.size += reserved;
     }
-    memcpy(g->bytes.data + s->best.at, v.at, size);
-    s->best.size = (uint32_t)size;
+    memcpy(g->bytes.data + s->kept.at, bytes, size);
     return VEL_OK;
 }
 
-vel_status group_accumulate(vel_group *g, uint32_t group) {
-    group_state *states = group_states(g, group);
-    for (uint32_t i = 0; i < g->field_count; i++) {
-        const group_field *f = &g->fields[i];
-        if (f->op == GROUP_COUNT) {
-            states[i].count++;
-            continue;
+static vel_status push_value(vel_group *g, group_state *s, vel_cell c) {
+    size_t at = g->bytes.size;
+    if (buffer_reserve(&g->bytes, sizeof(uint64_t))) return VEL_E_NOMEM;
+    g->bytes.size += sizeof(uint64_t);
+    if (cell_append(c, &g->bytes)) return VEL_E_NOMEM;
+    if (s->items.count++) store_u64(g->bytes.data + s->items.last, at);
+    else s->items.first = at;
+    s->items.last = at;
+    return VEL_OK;
+}
+
+static vel_status add_to_set(vel_group *g, group_state *s, vel_cell c) {
+    uint32_t number, known = g->sets.count;
+    g->scratch.size = 0;
+    if (buffer_reserve(&g->scratch, sizeof(uint64_t))) return VEL_E_NOMEM;
+    store_u64(g->scratch.data, (uint64_t)(s - g->states));
+    g->scratch.size = sizeof(uint64_t);
+    vel_status status = cell_append_key(g->names, c, &g->scratch);
+    if (!status) status = key_table_add(&g->sets, g->scratch.data, g->scratch.size, &number);
+    return status || number < known ? status : push_value(g, s, c);
+}
+
+/* Add a value to an accumulator that stores values. */
+VEL_INLINE vel_status store_value(vel_group *g, group_op op, group_state *s, vel_cell c) {
+    size_t before = g->bytes.size;
+    vel_status status;
+    if (op == GROUP_PUSH || op == GROUP_ADD_TO_SET) {
+        if (c.type == CELL_MISSING) return VEL_OK;
+        status = op == GROUP_PUSH ? push_value(g, s, c) : add_to_set(g, s, c);
+    } else {
+        if (op == GROUP_FIRST ? s->kept.value.type != CELL_MISSING
+                              : op != GROUP_LAST &&
+                                    !extreme_is_better(g->names, op, c, kept_value(g, s)))
+            return VEL_OK;
+        status = keep_value(g, s, c);
+    }
+    return status || g->bytes.size - before < BUFFER_LARGE ? status : check_memory(g);
+}
+
+static vel_status accumulate(vel_group *g, uint32_t field, vel_vector v, const uint32_t *groups,
+                             size_t rows) {
+    group_op op = g->ops[field];
+    group_state *states = g->states + field;
+    size_t stride = g->field_count;
+    vel_status status = VEL_OK;
+    if (op == GROUP_COUNT && !g->key_count)
+        states->count += rows;
+    else if (op == GROUP_COUNT)
+        for (size_t i = 0; i < rows; i++) states[groups[i] * stride].count++;
+    else if (op == GROUP_SUM || op == GROUP_AVERAGE)
+        for (size_t i = 0; i < rows; i++)
+            total_add(&states[groups[i] * stride].total, vector_get(v, i));
+    else
+        for (size_t i = 0; i < rows && !status; i++)
+            status = store_value(g, op, &states[groups[i] * stride], vector_get(v, i));
+    return status;
+}
+
+vel_status group_add(vel_group *g, const vel_vector *inputs, size_t rows, bool stable) {
+    uint32_t groups[CHUNK];
+    vel_status status = VEL_OK;
+    for (size_t from = 0; from < rows && !status; from += CHUNK) {
+        size_t count = rows - from < CHUNK ? rows - from : CHUNK, held = g->bytes.size;
+        uint32_t known = g->keys.count;
+        status = find_groups(g, inputs, from, count, stable, groups);
+        for (uint32_t i = 0, input = g->key_count; i < g->field_count && !status; i++) {
+            vel_vector v = {0};
+            if (g->ops[i] != GROUP_COUNT) {
+                v = (vel_vector){inputs[input].types + from, inputs[input].values + from};
+                input++;
+            }
+            status = accumulate(g, i, v, groups, count);
         }
-        group_value v = f->path ? g->found[f->path - 1]
-                                : (group_value){f->constant, f->constant + f->constant_size};
-        if (!v.at) continue;
-        if (f->op == GROUP_SUM || f->op == GROUP_AVERAGE) add_number(&states[i], v.at);
-        else if (add_best(g, &states[i], f->op, v)) return VEL_E_NOMEM;
+        if (!status && (g->bytes.size != held || g->keys.count != known)) status = check_memory(g);
     }
+    return status;
+}
+
+/* --- results ---------------------------------------------------------------------------------- */
+
+void group_key(const vel_group *g, uint32_t group, vel_cell *parts) {
+    size_t at = g->ids[group];
+    for (uint32_t i = 0; i < g->key_count; i++) {
+        const uint8_t *p = g->bytes.data + at, *end = g->bytes.data + g->bytes.size;
+        parts[i] = *p == TAG_MISSING ? cell_missing() : cell_read(p);
+        at += *p == TAG_MISSING ? 1 : (size_t)(value_skip(p, end) - p);
+    }
+}
+
+static vel_status list_result(vel_group *g, const group_state *s, vel_cell *out) {
+    vel_buffer *list = &g->scratch;
+    list->size = 0;
+    if (s->items.count > UINT32_MAX) return VEL_E_TOO_LARGE;
+    if (!container_begin(list) || buffer_reserve(list, sizeof(uint64_t))) return VEL_E_NOMEM;
+    uint8_t *end = varint_write(list->data + list->size, (uint32_t)s->items.count);
+    list->size = (size_t)(end - list->data);
+    for (size_t i = 0, at = s->items.first; i < s->items.count; i++) {
+        if (i) at = load_u64(g->bytes.data + at);
+        if (cell_append(cell_read(g->bytes.data + at + sizeof(uint64_t)), list)) return VEL_E_NOMEM;
+    }
+    if (!container_end(true, 0, list)) return VEL_E_TOO_LARGE;
+    *out = cell_read(list->data);
     return VEL_OK;
 }
 
-vel_status group_add(vel_group *g, const uint8_t *body, size_t size) {
-    if (vel_unlikely(g->names_seen != names_count(g->names))) resolve(g);
-    if (vel_unlikely(!find_values(g, body, size))) return VEL_MISMATCH;
-    uint32_t group;
-    vel_status status = group_find(g, &group);
-    return status ? status : group_accumulate(g, group);
-}
-
-void group_result_read(const vel_group *g, uint32_t group, uint32_t field, group_result *out) {
-    const group_state *s = &group_states(g, group)[field];
-    *out = (group_result){.kind = RESULT_NULL};
-    switch (g->fields[field].op) {
-    case GROUP_COUNT:
-        out->kind = RESULT_INT;
-        out->integer = (int64_t)s->count;
-        break;
-    case GROUP_SUM:
-        out->integer = (int64_t)s->total.ints;
-        out->kind = s->total.floats || out->integer != s->total.ints ? RESULT_FLOAT : RESULT_INT;
-        if (out->kind == RESULT_FLOAT) out->real = total_of(s);
-        break;
-    case GROUP_AVERAGE:
-        if (!s->total.count) break;
-        out->kind = RESULT_FLOAT;
-        out->real = total_of(s) / (double)s->total.count;
-        break;
-    case GROUP_MIN: case GROUP_MAX:
-        if (!s->best.size) break;
-        out->kind = RESULT_VALUE;
-        out->value.at = g->bytes.data + s->best.at;
-        out->value.end = out->value.at + s->best.size;
-    }
+vel_status group_result(vel_group *g, uint32_t group, uint32_t field, vel_cell *out) {
+    const group_state *s = &g->states[(size_t)group * g->field_count + field];
+    group_op op = g->ops[field];
+    if (op == GROUP_PUSH || op == GROUP_ADD_TO_SET) return list_result(g, s, out);
+    if (op == GROUP_COUNT) *out = cell_make(CELL_INT, (int64_t)s->count);
+    else if (op == GROUP_SUM || op == GROUP_AVERAGE) *out = total_result(&s->total, op);
+    else *out = s->kept.value.type == CELL_MISSING ? cell_null() : kept_value(g, s);
+    return VEL_OK;
 }

@@ -8,11 +8,22 @@
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-bool column_request_add(column_request *r, uint32_t number, uint32_t *at) {
-    for (*at = 0; *at < r->count && r->numbers[*at] != number;) ++*at;
+column_path column_path_of(const vel_path *p) {
+    column_path path = 0;
+    if (p->count > 64 / COLUMN_PATH_BITS) return 0;
+    for (uint32_t i = p->count; i--;) {
+        uint32_t number = atomic_get_relaxed(&p->parts[i].number);
+        if (!number) return 0;
+        path = path << COLUMN_PATH_BITS | number;
+    }
+    return path;
+}
+
+bool column_request_add(column_request *r, column_path path, uint32_t *at) {
+    for (*at = 0; *at < r->count && r->paths[*at] != path;) ++*at;
     if (*at < r->count) return true;
-    if (!number || r->count == COLUMN_CACHE_MAX) return false;
-    r->numbers[r->count++] = number;
+    if (!path || r->count == COLUMN_CACHE_MAX) return false;
+    r->paths[r->count++] = path;
     return true;
 }
 
@@ -20,7 +31,7 @@ bool column_request_add(column_request *r, uint32_t number, uint32_t *at) {
 static bool find_all(vel_collection *c, column_request *r) {
     int64_t now = clock_monotonic_ns();
     for (uint32_t i = 0; i < r->count; i++) {
-        cached_column *column = c->columns ? cached_column_find(c->columns, r->numbers[i]) : NULL;
+        cached_column *column = c->columns ? cached_column_find(c->columns, r->paths[i]) : NULL;
         if (!column || !column->populated) return false;
         atomic_set_relaxed(&column->read_at, now);
         r->columns[i] = column;
@@ -32,18 +43,18 @@ static bool find_all(vel_collection *c, column_request *r) {
 /* --- reading ---------------------------------------------------------------------------------- */
 
 /* Record a request for a field. Returns whether it was requested before and is cacheable. */
-static bool mark_requested(column_cache *x, uint32_t number, int64_t now) {
-    cached_column *column = cached_column_find(x, number);
+static bool mark_requested(column_cache *x, column_path path, int64_t now) {
+    cached_column *column = cached_column_find(x, path);
     bool repeated = column && !column->uncacheable;
     if (!column && x->count < COLUMN_CACHE_MAX) {
         column = &x->columns[x->count++];
-        column->number = number;
+        column->path = path;
     } else if (!column) {
         column = x->columns;
         for (uint32_t i = 1; i < x->count; i++)
             if (x->columns[i].read_at < column->read_at) column = &x->columns[i];
         cached_column_clear(column);
-        *column = (cached_column){.number = number};
+        *column = (cached_column){.path = path};
     }
     column->read_at = now;
     return repeated;
@@ -56,7 +67,7 @@ static bool add_columns(vel_engine *e, vel_collection *c, const column_request *
     column_cache *x = c->columns;
     size_t count = collection_count(c);
     for (uint32_t i = 0; i < x->count; i++) before[i] = x->columns[i].populated;
-    for (uint32_t i = 0; i < r->count; i++) cached_column_find(x, r->numbers[i])->populated = true;
+    for (uint32_t i = 0; i < r->count; i++) cached_column_find(x, r->paths[i])->populated = true;
     if (column_cache_charge(e, x, column_cache_memory(c, count + count / SPARE_SHARE))) return true;
     for (uint32_t i = 0; i < x->count; i++) x->columns[i].populated = before[i];
     return false;
@@ -75,10 +86,10 @@ static bool populate(vel_engine *e, vel_collection *c, const column_request *r) 
     bool repeated = true, populated = true;
     int64_t now = clock_monotonic_ns();
     if (!x && !(x = open_cache(e, c))) return false;
-    for (uint32_t i = 0; i < r->count; i++) repeated &= mark_requested(x, r->numbers[i], now);
+    for (uint32_t i = 0; i < r->count; i++) repeated &= mark_requested(x, r->paths[i], now);
     if (!repeated) return false;
     for (uint32_t i = 0; i < r->count; i++)
-        populated &= cached_column_find(x, r->numbers[i])->populated;
+        populated &= cached_column_find(x, r->paths[i])->populated;
     if (!populated && !add_columns(e, c, r)) return false;
     vel_status status = populated ? VEL_OK : column_rows_fill(e, c);
     if (!status) status = column_rows_refresh(e, c);

@@ -1,9 +1,9 @@
 /* column_cache.h: a columnar cache of the records, for reads that scan all documents.
  *
- * A column holds the values of one top-level field, with a row for each document. A row has a type
+ * A column holds the values of one field, with a row for each document. A row has a type
  * and eight bytes, as in column.h. Values that do not fit in eight bytes have the type
  * COLUMN_OTHER, and the row holds their code (column_codes.h). Type 0 means missing. A field with
- * too many or too long values of this kind is uncacheable.
+ * too many or too long values of this kind is uncacheable, and so is a nested field below a list.
  *
  * A field is cached from its second read on, so that reading it once costs no memory. Writers only
  * record which documents they change, in a ring buffer (collection_changed). The next read drops
@@ -30,14 +30,17 @@
 
 /* The columns that a read needs. A zeroed request is empty. */
 typedef struct {
-    uint32_t numbers[COLUMN_CACHE_MAX], count;
-    const cached_column *columns[COLUMN_CACHE_MAX];  /* out, in the order of the numbers */
+    column_path paths[COLUMN_CACHE_MAX];
+    uint32_t count;
+    const cached_column *columns[COLUMN_CACHE_MAX];  /* out, in the order of the paths */
     size_t rows;                                     /* out */
 } column_request;
 
-/* Add a field by name number, and set *at to its position in the request. Returns false if the name
- * has no number or the request is full. */
-bool column_request_add(column_request *r, uint32_t number, uint32_t *at);
+/* Returns 0 if the path is too long, or one of its names has no number. Requires: resolved. */
+column_path column_path_of(const vel_path *p);
+/* Add a field, and set *at to its position in the request. Returns false if the path is 0 or the
+ * request is full. */
+bool column_request_add(column_request *r, column_path path, uint32_t *at);
 
 /* Returns true if all columns of the request are cached and up to date; they then do not change
  * until column_cache_leave. Otherwise the caller must read the documents. */

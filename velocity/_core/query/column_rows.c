@@ -26,6 +26,19 @@ static vel_status set_cell(cached_column *column, size_t row, const uint8_t *val
     return status;
 }
 
+/* Fill a cell from the top-level field at the start of the column's path. Returns VEL_E_TOO_LARGE
+ * if the column is uncacheable. */
+static vel_status set_below(cached_column *column, size_t row, const vel_field *field) {
+    const uint8_t *value = field->value, *end = field->next;
+    for (column_path rest = column->path; value && (rest >>= COLUMN_PATH_BITS);) {
+        value_parts parts = parts_read(value);
+        if (parts.kind == KIND_LIST) return VEL_E_TOO_LARGE;
+        if (parts.kind != KIND_OBJECT) return VEL_OK;
+        value = body_find(parts.data, parts.size, column_path_first(rest), &end);
+    }
+    return value ? set_cell(column, row, value, end) : VEL_OK;
+}
+
 /* Fill a row from a document's record. */
 static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     const uint8_t *body = record_id(record) + record_id_size(record);
@@ -42,14 +55,16 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     if (fields_begin(&it, body, record_size(record) - (size_t)(body - record))) return VEL_OK;
     while (left && !status && fields_next(&it, &field) == VEL_OK) {
         if (!(x->mask >> field.number % 64 & 1) || !field.number) continue;
-        cached_column *column = cached_column_find(x, field.number);
-        if (!column || !column->populated) continue;
-        left--;
-        status = set_cell(column, row, field.value, field.next);
-        if (status != VEL_E_TOO_LARGE) continue;
-        column->uncacheable = true;
-        cached_column_clear(column);
-        status = VEL_OK;
+        for (uint32_t i = 0; i < x->count && !status; i++) {
+            cached_column *column = &x->columns[i];
+            if (!column->populated || column_path_first(column->path) != field.number) continue;
+            left--;
+            status = set_below(column, row, &field);
+            if (status != VEL_E_TOO_LARGE) continue;
+            column->uncacheable = true;
+            cached_column_clear(column);
+            status = VEL_OK;
+        }
     }
     return status;
 }
@@ -103,7 +118,7 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     x->mask = 0;
     for (uint32_t i = 0; i < x->count; i++) {
         codes_free(&x->columns[i].codes);
-        if (x->columns[i].populated) x->mask |= (uint64_t)1 << x->columns[i].number % 64;
+        if (x->columns[i].populated) x->mask |= (uint64_t)1 << x->columns[i].path % 64;
     }
     x->rows = 0;
     vel_status status = track_changes(e, c);

@@ -2,26 +2,36 @@
 
 All stages are compiled before anything is read, so one invalid stage rejects the pipeline.
 Documents then stream through them. A leading $match, $sort and $limit are planned like `find`;
-counts and many groups run entirely in the core.
+the core's evaluator runs as many of the following stages as it can.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Generator, Iterable, Mapping
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.foreign import plain
+from velocity._core.limits import held
 from velocity.py.embedded.dry_run import validate_documents
-from velocity.py.embedded.group_pushdown import core_group
-from velocity.py.language.aggregate.group import Group
+from velocity.py.embedded.pipelines import NativeGroup, as_fields, reshaped, scan_groups
+from velocity.py.embedded.queries import Queries
+from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
+from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
+from velocity.py.language.aggregate.simple_group import simple_group
 from velocity.py.language.aggregate.stages import Count, Limit, Match, Skip, SortStage, TopSort
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields
+from velocity.py.language.native.stages import (
+    Grouping,
+    NativeStages,
+    compile_group,
+    compile_reshaping,
+)
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
@@ -31,16 +41,25 @@ if TYPE_CHECKING:
 # Stages that pass documents through unchanged, so the results share no objects.
 _PASS_THROUGH = (Match, SortStage, TopSort, Skip, Limit)
 
-# The open queries of a pipeline. Weak, because a nested pipeline can abandon one for each document.
-Streams = WeakSet[Generator[Any, None, None]]
+_SCANNED_MIN = 100  # documents; fewer are grouped in id order, which then costs no more
 
 
 class _Collections:
     """The view of the database that stages use."""
 
-    def __init__(self, source: Collection, streams: Streams) -> None:
-        self._source, self._streams = source, streams
+    def __init__(self, source: Collection) -> None:
+        self._source = source
+        self._compiler = Compiler("")
+        self.now = self._compiler.now
+        # The open queries. Weak, because a nested pipeline can abandon one for each document.
+        self.streams: WeakSet[Generator[Any, None, None]] = WeakSet()
         self._found: dict[str, Collection] = {}  # finding one may take a read barrier
+
+    def compile(self, pipeline: Any) -> list[Stage]:
+        try:
+            return compile_stages(Context(self._compiler, self), pipeline)
+        except RecursionError:
+            raise QueryError("the pipeline is nested too deeply") from None
 
     def existing(self, name: str) -> Collection | None:
         if name not in self._found:
@@ -58,8 +77,12 @@ class _Collections:
         collection = self.existing(name) if name else None
         if collection is None:
             return run_stages(stages, ())
-        found, rest = _push_down(collection, stages, self._streams)
-        return run_stages(rest, found)
+        start = _Start(collection, stages, self)
+        return run_stages(start.rest, start.output)
+
+    def values(self, name: str) -> Iterable[Document]:
+        collection = self.existing(name)
+        return () if collection is None else collection.values()
 
     def is_indexed(self, name: str, path: str) -> bool:
         collection = self.existing(name)
@@ -81,7 +104,7 @@ class _Collections:
     def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
         collection = self.existing(name)
         try:
-            return [] if collection is None else _as_fields(collection.find(filter))
+            return [] if collection is None else as_fields(collection.find(filter))
         except NotFoundError:
             return []
 
@@ -94,21 +117,31 @@ class _Collections:
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
     pipeline = plain(pipeline, collection._backend.default)
-    return collection._repeatable(lambda: _results(collection, pipeline))
+
+    def results() -> list[Fields]:
+        with closing(_results(collection, pipeline)) as documents:
+            return list(held(documents))
+
+    return collection._repeatable(results)
 
 
-def _results(collection: Collection, pipeline: Any) -> list[Fields]:
-    streams: Streams = WeakSet()
-    stages = _compiled(collection, pipeline, streams)
+def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
+    """Run a pipeline and yield its results."""
+    return _results(collection, plain(pipeline, collection._backend.default))
+
+
+def _results(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
+    database = _Collections(collection)
     try:
-        found, rest = _push_down(collection, stages, streams)
-        results = run_stages(rest, found)
-        if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
-            return list(results)
-        return [copied(document) for document in results]  # so that no object is shared
+        start = _Start(collection, database.compile(pipeline), database)
+        results = run_stages(start.rest, start.output)
+        if all(isinstance(stage, _PASS_THROUGH) for stage in start.rest):
+            yield from results
+        else:
+            yield from map(copied, results)  # so that no object is shared
     finally:
-        for stream in list(streams):  # a later stage failed, or stopped before the end of its input
-            stream.close()
+        for each in list(database.streams):  # a later stage failed, or stopped early
+            each.close()
 
 
 def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
@@ -118,38 +151,110 @@ def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
 
 
 def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
-    rest = _compiled(collection, pipeline, WeakSet())
-    filter = _pop_filter(rest)
-    summary = _pop_summary(collection, filter, rest)
-    order, skip, limit = _pop_sort_and_slice(rest) if summary is None else ((), 0, None)
-    report = collection._explain(filter, order or None, order, skip, limit)
+    database = _Collections(collection)
+    start = _Start(collection, database.compile(pipeline), database)
+    report = collection._explain(
+        start.filter, start.order or None, start.order, start.skip, start.limit
+    )
     names = [name for stage in pipeline for name in stage]
-    split = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in rest)
-    return {**report, "pipeline": {"pushed_down": names[:split], "remaining": names[split:]}}
+    end = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in start.rest)
+    split = end - start.streamed
+    stages = {
+        "pushed_down": names[:split],
+        "remaining": names[split:],
+        "native": names[:end] if isinstance(collection, Queries) else [],
+    }
+    return {**report, "pipeline": stages}
 
 
-def _compiled(collection: Collection, pipeline: Any, streams: Streams) -> list[Stage]:
-    try:
-        return compile_stages(Context(Compiler(""), _Collections(collection, streams)), pipeline)
-    except RecursionError:
-        raise QueryError("the pipeline is nested too deeply") from None
+class _Start:
+    """The leading stages of a pipeline that a collection runs itself. `output` is their output, and
+    `rest` the other stages. A count or a group is computed at once.
+    """
 
+    def __init__(self, collection: Collection, stages: list[Stage], database: _Collections) -> None:
+        self._collection, self._database = collection, database
+        self.rest = list(stages)
+        self.filter = _pop_filter(self.rest)
+        self.order, self.skip, self.limit = _pop_sort_and_slice(self.rest)
+        self._is_sliced = bool(self.order or self.skip or self.limit is not None)
+        self.streamed = 0  # the number of stages that the core applies to the query's result
+        summary = self._summary()
+        self.output: Iterable[Fields] = self._streamed() if summary is None else summary
 
-def _push_down(
-    collection: Collection, stages: list[Stage], streams: Streams
-) -> tuple[Iterable[Fields], list[Stage]]:
-    """Push the leading stages down to the collection. Return their output and the other stages."""
-    rest = list(stages)
-    filter = _pop_filter(rest)
-    summary = _pop_summary(collection, filter, rest)
-    if summary is not None:
-        return summary, rest
-    order, skip, limit = _pop_sort_and_slice(rest)
-    if not filter and not order and not skip and limit is None:
-        return _as_fields(collection.values()), rest
-    found = collection._stream("aggregate", filter, order, skip, limit)
-    streams.add(found)
-    return _as_fields(found), rest
+    def _documents(self) -> Iterable[Document]:
+        if not self.filter and not self._is_sliced:
+            return self._collection.values()
+        found = self._collection._stream(
+            "aggregate", self.filter, self.order, self.skip, self.limit
+        )
+        self._database.streams.add(found)
+        return found
+
+    def _summary(self) -> list[Fields] | None:
+        """Remove the stages up to a group or a count that the collection can compute, and return
+        their output.
+        """
+        collection, first = self._collection, self.rest[0] if self.rest else None
+        summary, count = None, 1
+        if isinstance(first, Count) and not self._is_sliced:
+            summary = first.result(collection.count(self.filter))
+        elif isinstance(collection, Queries):
+            native = compile_group(self.rest, self._database.now, self._may_join)
+            if native is not None:
+                summary, count = self._native_summary(collection, native), len(native.stages)
+        elif isinstance(first, Group) and not self._is_sliced:
+            simple = simple_group(first)
+            if simple is not None and collection._prefers_scan(self.filter):
+                summary = collection._group(self.filter or None, *simple)
+        if summary is not None:
+            del self.rest[:count]
+        return summary
+
+    def _native_summary(self, collection: Queries, native: NativeStages) -> list[Fields] | None:
+        groups, foreign = None, self._database.values
+        if self._may_scan(collection, native):
+            groups = scan_groups(collection, self.filter, native, foreign)
+        if groups is None:
+            groups = NativeGroup(collection, native, foreign).of_documents(self._documents())
+        last = native.stages[-1]
+        if groups is None or isinstance(last, Group):
+            return groups
+        if isinstance(last, SortByCount):
+            return last.result(groups)
+        assert isinstance(last, Count)
+        return last.result(sum(group["count"] for group in groups))
+
+    def _may_scan(self, collection: Queries, native: NativeStages) -> bool:
+        """Whether a scan in any order is the best way to read the input of a group."""
+        assert isinstance(native.result, Grouping)
+        if self._is_sliced:
+            return False
+        if not self.filter:  # the alternative is id order
+            return not native.result.is_ordered and len(collection) >= _SCANNED_MIN
+        if native.result.is_ordered:  # keep the order of an index
+            return collection._plan_of(self.filter, None).kind == "scan"
+        return collection._prefers_scan(self.filter)
+
+    def _may_join(self, name: str, path: str) -> bool:
+        """Whether to load a foreign collection, rather than look documents up in its index."""
+        lookups = self._database.size(name) // INDEX_LOOKUP_COST
+        if not lookups or not self._database.is_indexed(name, path):
+            return True
+        if self.limit is not None and self.limit < lookups:
+            return False
+        return self._collection.count(self.filter) >= lookups
+
+    def _streamed(self) -> Iterable[Fields]:
+        """Remove the stages that the core can apply to each document, and return their output."""
+        collection = self._collection
+        if isinstance(collection, Queries):
+            native = compile_reshaping(self.rest, self._database.now)
+            if native is not None:
+                self.streamed = len(native.stages)
+                del self.rest[: self.streamed]
+                return reshaped(collection, native, self._documents())
+        return as_fields(self._documents())
 
 
 def _pop_filter(stages: list[Stage]) -> Mapping[str, Any]:
@@ -159,22 +264,6 @@ def _pop_filter(stages: list[Stage]) -> Mapping[str, Any]:
         return {}
     del stages[0]
     return first.spec
-
-
-def _pop_summary(
-    collection: Collection, filter: Mapping[str, Any], stages: list[Stage]
-) -> list[Fields] | None:
-    """Remove a leading $group or $count that the collection can compute, and return its output."""
-    first, summary = stages[0] if stages else None, None
-    if isinstance(first, Count):
-        summary = first.result(collection.count(filter))
-    elif isinstance(first, Group):
-        known = core_group(first)
-        if known is not None and collection._prefers_scan(filter):
-            summary = collection._group(filter or None, *known)
-    if summary is not None:
-        del stages[0]
-    return summary
 
 
 def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:
@@ -191,10 +280,3 @@ def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:
     if stages and isinstance(stages[0], Limit):
         limit = stages.pop(0).count  # type: ignore[attr-defined]  # a Limit
     return order, skip, limit
-
-
-def _as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
-    for document in documents:
-        fields = {"_id": document.id, **document.to_dict()}
-        fields["_id"] = document.id  # overrides a stored field of that name
-        yield fields

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.filter import Filter
 from velocity._core.limits import Meter, checked
+from velocity.py.embedded.pipelines import distinct_values
+from velocity.py.embedded.queries import Queries
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID, names_id
@@ -39,7 +41,10 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
     crosses a list.
     """
     if field.partition(".")[0] != ID and not names_id(filter):
-        groups = collection._group(filter or None, field, [field], [])
+        if isinstance(collection, Queries):
+            groups = distinct_values(collection, field, filter)
+        else:
+            groups = collection._group(filter or None, field, [field], [])
         if groups is not None:
             values = [group[ID] for group in groups]
             if None not in values:

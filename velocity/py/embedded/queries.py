@@ -35,6 +35,7 @@ from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import projection_of, selection_of
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
+EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays its setup
 SMALL_COLLECTION = 20_000  # the core scans this many documents faster than a plan is made
 
 
@@ -183,11 +184,19 @@ class Queries(QueryBase):
                 found = None if plan is None else self._count_ranges(plan)
                 if plan is None or found is None:
                     plan = planner.plan(filter, conditions, (), None)
-                    found = self._count_plan(plan, compiled)
+                    found = self._count_matches(plan, filter, compiled)
                 self._cache(plan, version, filter, COUNTING, (), plan.estimate, None)
                 return found
             except (IndexGone, NotFoundError):
                 self._check_usable()
+
+    def _count_matches(self, plan: Plan, filter: Mapping[str, Any], compiled: Filter) -> int:
+        found = None
+        if plan.kind == "scan" and "$expr" in filter and len(self) >= EVALUATED_MIN:
+            from velocity.py.embedded.pipelines import count_in_batches  # slow to import
+
+            found = count_in_batches(self, filter)
+        return self._count_plan(plan, compiled) if found is None else found
 
     def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         """Return whether a full scan in the core is the best way to evaluate the filter: it has no

@@ -1,7 +1,7 @@
 """Document-level filter operators: $expr, $jsonSchema and $sampleRate.
 
-The core calls these functions when it compiles a filter that has such an operator. It evaluates an
-$expr that only compares fields without calling Python.
+The core calls these functions when it compiles a filter that has such an operator. It evaluates
+most $expr conditions itself, and calls Python only for the documents that it declines.
 """
 
 from __future__ import annotations
@@ -19,16 +19,32 @@ from velocity.py.values.ordering import is_number
 Condition = Callable[[Fields], bool]
 
 
+class _Expression:
+    """The condition of an $expr."""
+
+    def __init__(self, spec: Any) -> None:
+        self._spec, self._compiler = spec, Compiler("")
+        self._expression = self._compiler.expression(spec)
+
+    def __call__(self, fields: Fields) -> bool:
+        return is_true(self._expression(fields, {}))
+
+    def code(self) -> bytes | None:
+        """Return its program for the core, if there is one."""
+        from velocity.py.language.native.expressions import condition_code  # deferred: often unused
+
+        return condition_code(self._spec, self._compiler.now)
+
+
 def _expr(spec: Any) -> Condition:
     """Compile an expression. A callable has already been compiled by a pipeline."""
     if callable(spec):
         condition: Condition = spec
         return condition
     try:
-        expression = Compiler("").expression(spec)
+        return _Expression(spec)
     except RecursionError:
         raise QueryError("the expression is nested too deeply") from None
-    return lambda fields: is_true(expression(fields, {}))
 
 
 def _json_schema(spec: Any) -> Condition:

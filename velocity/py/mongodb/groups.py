@@ -1,4 +1,4 @@
-"""Runs a simple $group (embedded/group_pushdown.py) in MongoDB, if the result is exactly ours.
+"""Runs a simple $group (simple_group.py) in MongoDB, if the result is exactly ours.
 
 Whether it is depends on the values, so the pipeline also returns the evidence. Otherwise the caller
 streams the documents through our own stage.
@@ -16,7 +16,7 @@ from typing import Any
 
 from bson import Timestamp
 
-from velocity.py.embedded.group_pushdown import CoreGroup
+from velocity.py.language.aggregate.simple_group import SimpleGroup
 from velocity.py.mongodb.cursors import BATCH, results
 from velocity.py.mongodb.filters import DEPTH_MAX
 from velocity.py.mongodb.layout import Stored, decode_value, encode_path
@@ -32,7 +32,7 @@ class _InexactError(Exception):
     """MongoDB's result for a group may differ from ours."""
 
 
-def group(query: Query, spec: CoreGroup) -> list[dict[str, Any]] | None:
+def group(query: Query, spec: SimpleGroup) -> list[dict[str, Any]] | None:
     """Return the groups of a query's matches, or None if our engine must compute them."""
     if not query.translation.exact or any(path.count(".") > DEPTH_MAX for path in spec.paths):
         return None
@@ -55,7 +55,7 @@ def group(query: Query, spec: CoreGroup) -> list[dict[str, Any]] | None:
 # Its fields are named after what they hold and the position of their path, never after user input.
 
 
-def _stage(spec: CoreGroup) -> Stored:
+def _stage(spec: SimpleGroup) -> Stored:
     paths = [encode_path(path) for path in spec.paths]
     key: Stored = {}
     stage: Stored = {"count": {"$sum": 1}}
@@ -108,7 +108,7 @@ def _has_type(value: str, name: str) -> Stored:
 # --- the results ---
 
 
-def _result(spec: CoreGroup, row: Stored) -> dict[str, Any]:
+def _result(spec: SimpleGroup, row: Stored) -> dict[str, Any]:
     result = {"_id": _key(spec, row)}
     for name, operator, number, constant in spec.fields:
         at = number - 1
@@ -128,7 +128,7 @@ def _result(spec: CoreGroup, row: Stored) -> dict[str, Any]:
     return result
 
 
-def _key(spec: CoreGroup, row: Stored) -> Any:
+def _key(spec: SimpleGroup, row: Stored) -> Any:
     key = row["_id"]
     if not isinstance(spec.key, dict):
         return None if spec.key is None else _value(key["value0"], row["offsets0"])

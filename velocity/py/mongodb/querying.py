@@ -12,7 +12,7 @@ from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.backends.storage.handle import StorageCollection
 from velocity.py.backends.storage.primitives import Record
-from velocity.py.embedded.group_pushdown import CoreGroup
+from velocity.py.language.aggregate.simple_group import SimpleGroup
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb import groups, slow_queries, snapshots
@@ -88,7 +88,7 @@ class QueryingCollection(StorageCollection):
         paths: list[str],
         fields: list[tuple[str, str, int, Any]],
     ) -> list[dict[str, Any]] | None:
-        return groups.group(Query(self._source, filter or {}), CoreGroup(key, paths, fields))
+        return groups.group(Query(self._source, filter or {}), SimpleGroup(key, paths, fields))
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

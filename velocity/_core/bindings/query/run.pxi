@@ -15,36 +15,6 @@ cdef class QueryExecutor(ColumnsBase):
         self._scan_all(filter, skip, limit, documents)
         return documents
 
-    def _group(self, filter, key, paths, fields):
-        """Run $group in one pass and return a dict per group. grouping.pxd describes the arguments.
-
-        Return None if the Python stages are needed, as for a regular expression or a path through a
-        list.
-        """
-        cdef Filter compiled = None if filter is None else self._filter(filter)
-        cdef Grouping grouping = grouping_new(key, paths, fields, self.c.names, self)
-        cdef vel_filter *f = NULL if compiled is None else &compiled.f
-        cdef vel_walk walk
-        cdef vel_error error
-        cdef vel_status status
-        if f != NULL and f.needs_python:
-            return None
-        self._check()
-        memset(&walk, 0, sizeof(walk))
-        while not walk.done:
-            with nogil:
-                status = engine_enter(self.e)
-                if not status:
-                    status = engine_group_next(self.e, self.c, &walk, f, &grouping.g, &error)
-                    engine_leave(self.e)
-            if status == VEL_MISMATCH or status == VEL_E_TOO_LARGE:
-                return None
-            if status:
-                self._check()
-                raise_status(self.e, status, &error)
-            PyErr_CheckSignals()
-        return grouping.results()
-
     @cython.final
     cdef int _walk(self, vel_query *q, vel_sort *order) except -1:
         """Run a query to completion, passing its matches to `order` unless that is NULL. The caller
@@ -304,3 +274,6 @@ cdef int sort_fields(vel_sort *s, object order) except -1:
 
 cdef uint64_t add_saturated(uint64_t a, uint64_t b) noexcept:
     return a + b if b <= UINT64_MAX - a else UINT64_MAX
+
+
+include "bindings/query/evaluator.pxi"

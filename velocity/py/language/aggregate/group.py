@@ -7,12 +7,13 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from velocity._core.limits import Meter, held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.aggregate.series import check_series, rounded
 from velocity.py.language.aggregate.stages import checked_count
 from velocity.py.language.expressions.accumulators import Accumulated, compile_accumulator
 from velocity.py.language.expressions.registry import Scope
-from velocity.py.language.expressions.states import State
+from velocity.py.language.expressions.states import AddToSet, State
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -21,6 +22,13 @@ from velocity.py.language.expressions.values import (
     value_key,
 )
 from velocity.py.values.ordering import is_number
+
+# The accumulators whose state grows with their input.
+_COLLECTING = frozenset({"$push", "$addToSet", "$concatArrays", "$median", "$percentile"})
+
+
+def _has(state: State, value: Any) -> bool:
+    return isinstance(state, AddToSet) and value in state
 
 
 class Field(NamedTuple):
@@ -48,15 +56,21 @@ class GroupAccumulators:
         self._expressions = [field.accumulated.expression for field in fields]
         self._starts = [field.accumulated.start for field in fields]
         self._scope = scope
+        self._meter = Meter()
+        self._collects = [not _COLLECTING.isdisjoint(field.spec) for field in fields]
 
     def begin(self, id: Any) -> list[State]:
         own = id if isinstance(id, dict) else {"_id": id}
+        self._meter.add((id, self._names))
         return [start(own, self._scope) for start in self._starts]
 
     def add(self, states: list[State], document: Fields) -> None:
         scope = self._scope
-        for state, expression in zip(states, self._expressions):
-            state.add(expression(document, scope))
+        for state, expression, collects in zip(states, self._expressions, self._collects):
+            value = expression(document, scope)
+            if collects and self._meter.active and not _has(state, value):
+                self._meter.add(value)
+            state.add(value)
 
     def result(self, id: Any, states: list[State]) -> Fields:
         made = {name: state.result() for name, state in zip(self._names, states)}
@@ -146,8 +160,9 @@ def _bucket(context: Context, spec: Any) -> Stage:
             id = boundaries[at] if keys[0] <= key < keys[-1] else default
             if id is MISSING:
                 context.fail(f"{value!r:.80} is outside the boundaries, and no default is given")
-            states = groups.setdefault(value_key(id), (id, accumulators.begin(id)))[1]
-            accumulators.add(states, document)
+            if (key := value_key(id)) not in groups:
+                groups[key] = id, accumulators.begin(id)
+            accumulators.add(groups[key][1], document)
         for _, (id, states) in sorted(groups.items()):
             yield accumulators.result(id, states)
 
@@ -170,7 +185,7 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
         check_series(inner.location, series)
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
-        found = [(_or_null(by(each, context.scope)), each) for each in documents]
+        found = [(_or_null(by(each, context.scope)), each) for each in held(documents)]
         if series is not None and not all(is_number(value) and value >= 0 for value, _ in found):
             inner.fail("all groupBy values must be non-negative numbers")
         found.sort(key=lambda pair: value_key(pair[0]))

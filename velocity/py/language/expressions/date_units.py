@@ -24,7 +24,7 @@ _FIXED_UNITS = {  # fixed-length units
 UNITS = ("year", "quarter", "month", "week", "day", *_FIXED_UNITS)
 _MONTHS = {"year": 12, "quarter": 3, "month": 1}
 _DAYS = {"week": 7, "day": 1}
-_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _REFERENCE = datetime(2000, 1, 1)  # origin of the bins of $dateTrunc
 
 
@@ -37,10 +37,10 @@ def checked_unit(location: str, unit: Any) -> str:
 def _weekday(location: str, name: Any) -> int:
     """Parse a weekday's name or its first three letters. Monday is 0."""
     if isinstance(name, str):
-        for number, known in enumerate(_WEEKDAYS):
+        for number, known in enumerate(WEEKDAYS):
             if name.lower() in (known, known[:3]):
                 return number
-    fail(location, unknown_name("startOfWeek", name, _WEEKDAYS))
+    fail(location, unknown_name("startOfWeek", name, WEEKDAYS))
 
 
 def _gives_null(unit: Any, start_of_week: Any, *others: Any) -> bool:

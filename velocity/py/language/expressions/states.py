@@ -94,6 +94,9 @@ class AddToSet(Push):
         super().__init__()
         self._seen: set[bytes] = set()
 
+    def __contains__(self, value: Any) -> bool:
+        return value_key(value) in self._seen
+
     def add(self, value: Any) -> None:
         key = value_key(value)
         if value is not MISSING and key not in self._seen:

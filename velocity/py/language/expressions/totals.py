@@ -1,7 +1,7 @@
 """Accumulator states for sums, means, deviations and percentiles.
 
 Sums of ints are exact. Sums of floats are compensated with a second double (Knuth's TwoSum), so
-that document order does not matter. group.c uses the same algorithm and gets identical results.
+that document order does not matter. accumulator.h has the same algorithm and identical results.
 """
 
 from __future__ import annotations

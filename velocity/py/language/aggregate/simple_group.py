@@ -1,4 +1,4 @@
-"""Decides whether a $group can be pushed down to the core, as one pass over encoded documents.
+"""Describes a simple $group, which a backend's server may be able to run.
 
 The key must be null, a path or an object of paths. Each accumulator must be a count, sum, average,
 minimum or maximum of a path or a constant. The $group must come first, or after one $match.
@@ -13,19 +13,19 @@ from velocity.py.language.aggregate.group import Group
 from velocity.py.values.ordering import is_integer, is_number
 
 _OPERATORS = frozenset({"$count", "$sum", "$avg", "$min", "$max"})
-_PATHS_MAX = _FIELDS_MAX = 64  # GROUP_PATHS_MAX, GROUP_FIELDS_MAX of the core
+_PATHS_MAX = _FIELDS_MAX = 64
 
 
-class CoreGroup(NamedTuple):
-    """A $group in the form that the core accepts."""
+class SimpleGroup(NamedTuple):
+    """The paths and accumulators of a simple $group."""
 
     key: Any  # None, a path, or a dict of name -> path
     paths: list[str]  # those of the key come first
     fields: list[tuple[str, str, int, Any]]  # name, operator, index + 1 in paths or 0, number
 
 
-def core_group(group: Group) -> CoreGroup | None:
-    """Return the $group for the core, or None if it cannot be pushed down."""
+def simple_group(group: Group) -> SimpleGroup | None:
+    """Return the description of a $group, or None unless it is simple."""
     keys = _key_paths(group.key_spec)
     if keys is None or len(group.fields) > _FIELDS_MAX:
         return None
@@ -47,7 +47,7 @@ def core_group(group: Group) -> CoreGroup | None:
             fields.append((name, operator, 0, argument if operator != "$count" else 0))
         else:
             return None
-    return CoreGroup(key, paths, fields) if len(paths) <= _PATHS_MAX else None
+    return SimpleGroup(key, paths, fields) if len(paths) <= _PATHS_MAX else None
 
 
 def _is_constant(argument: Any) -> bool:

@@ -1,0 +1,175 @@
+"""Runs compiled stages (language/native) on an embedded collection, in the core's evaluator.
+
+A document that the evaluator declines goes through the Python stages instead, which also raise its
+errors. The evaluator then groups the resulting rows with the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity._core.engine import DeclinedError, Evaluator, take_batch
+from velocity._core.errors import QueryError
+from velocity.py.language.aggregate.registry import Context, run_stages
+from velocity.py.language.aggregate.stages import Count, Match
+from velocity.py.language.expressions.compiler import Compiler
+from velocity.py.language.expressions.values import MISSING, Fields
+from velocity.py.language.id_field import ID
+from velocity.py.language.native.program import (
+    Op,
+    Program,
+    UnsupportedError,
+    encoded_path,
+    encoded_value,
+)
+from velocity.py.language.native.stages import Grouping, NativeStages, Reshaping, compile_group
+from velocity.py.values.equality import copied
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.queries import Queries
+
+_FIRST_BATCH = 8  # documents; a later stage may need only a few
+
+Foreign = Callable[[str], Iterable[Document]]  # the documents of the collection with this name
+
+
+def as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
+    """Convert documents to the input of stages."""
+    for document in documents:
+        fields = {ID: document.id, **document.to_dict()}
+        fields[ID] = document.id  # overrides a stored field of that name
+        yield fields
+
+
+def _batches(documents: Iterable[Document]) -> Iterator[list[Document]]:
+    rest, size = iter(documents), _FIRST_BATCH
+    while batch := take_batch(rest, size):
+        yield batch
+        size = 2 * len(batch)
+
+
+def reshaped(
+    collection: Queries, native: NativeStages, documents: Iterable[Document]
+) -> Iterator[Fields]:
+    """Yield the output of stages without a group. The results share no objects."""
+    assert isinstance(native.result, Reshaping)
+    evaluator = Evaluator(collection, native.code, native.filters, [])
+    for batch in _batches(documents):
+        while batch:
+            taken, results = evaluator.reshape(batch, *native.result)
+            if results is None:
+                yield from map(copied, run_stages(native.stages, as_fields(batch[:taken])))
+            else:
+                yield from results
+            del batch[:taken]
+
+
+class NativeGroup:
+    """One run of stages that end in a group. Its methods return the groups, or None if Python must
+    run all the stages.
+    """
+
+    def __init__(self, collection: Queries, native: NativeStages, foreign: Foreign) -> None:
+        assert isinstance(native.result, Grouping)
+        self._native, self._grouping, self._foreign = native, native.result, foreign
+        paths = [path for _, path in native.joins]
+        self.evaluator = Evaluator(collection, native.code, native.filters, paths)
+        self.evaluator.group(self._grouping.key, self._grouping.fields, self._grouping.operators)
+
+    def of_documents(self, documents: Iterable[Document]) -> list[Fields] | None:
+        """Group documents in the given order."""
+        try:
+            self._load_joins()
+            for batch in _batches(documents):
+                while batch:
+                    taken, added = self.evaluator.add(batch)
+                    if not added:
+                        self._add_declined(batch[:taken])
+                    del batch[:taken]
+            return self.evaluator.groups()
+        except (DeclinedError, UnsupportedError):
+            return None
+
+    def of_scan(self, filter: Any) -> list[Fields] | None:
+        """Group all matches of a compiled filter, or of None, in any order."""
+        try:
+            self._load_joins()
+            self.evaluator.scan(filter, self._add_scanned)
+            return self.evaluator.groups()
+        except (DeclinedError, UnsupportedError):
+            return None
+
+    def _load_joins(self) -> None:
+        for number, (name, _) in enumerate(self._native.joins):
+            self.evaluator.join(number, self._foreign(name))
+
+    def _add_scanned(self, documents: list[Document]) -> None:
+        try:
+            self._add_declined(documents)
+        except QueryError:  # Python's order of the documents decides which error is raised
+            raise DeclinedError from None
+
+    def _add_declined(self, documents: list[Document]) -> None:
+        if self._native.joins:
+            raise DeclinedError  # each call would build the join's table again
+        stage, key, _, operators = self._grouping
+        for row in run_stages(self._native.stages[:-1], as_fields(documents)):
+            values = []
+            if stage is not None:
+                id = stage.key(row, {})
+                if isinstance(key, list):
+                    values = [id.get(name, MISSING) for name in key]
+                elif key:
+                    values = [id]
+                for field, operator in zip(stage.fields, operators):
+                    if operator:  # a count has no input
+                        values.append(field.accumulated.expression(row, {}))
+            self.evaluator.add_row([encoded_value(value) for value in values])
+
+
+def scan_groups(
+    collection: Queries, filter: Mapping[str, Any], native: NativeStages, foreign: Foreign
+) -> list[Fields] | None:
+    """Run stages that end in a group on the matches of a filter, in any order. Return None if the
+    filter or the stages need Python.
+    """
+    if "$expr" in filter:  # as a stage, it runs in batches and can use cached columns
+        match = Match(Context(Compiler(""), None), {"$expr": filter["$expr"]})
+        stages = [match, *native.stages]
+        extended = compile_group(stages, native.now, lambda _name, _path: True)
+        if extended is None:
+            return None
+        native = extended
+        filter = {name: condition for name, condition in filter.items() if name != "$expr"}
+    compiled = collection._filter(filter) if filter else None
+    return NativeGroup(collection, native, foreign).of_scan(compiled)
+
+
+def count_in_batches(collection: Queries, filter: Mapping[str, Any]) -> int | None:
+    """Count the matches of a filter with $expr. Return None if the filter needs Python."""
+    compiler = Compiler("")
+    native = compile_group([Count(Context(compiler, None), "n")], compiler.now, lambda *_: False)
+    assert native is not None
+    groups = scan_groups(collection, filter, native, lambda _name: ())
+    return None if groups is None else sum(group["count"] for group in groups)
+
+
+def distinct_values(
+    collection: Queries, path: str, filter: Mapping[str, Any]
+) -> list[Fields] | None:
+    """Group the matches by a path. Return None if that needs Python, as when it crosses a list."""
+
+    def give_up(_documents: list[Document]) -> None:
+        raise DeclinedError
+
+    program = Program()
+    try:
+        code = program.code([program.add(Op.LOAD, first=True, data=encoded_path([path]))])
+        evaluator = Evaluator(collection, code, [], [])
+        evaluator.group(True, [], b"")
+        evaluator.scan(collection._filter(filter) if filter else None, give_up)
+        return evaluator.groups()
+    except (DeclinedError, UnsupportedError):
+        return None

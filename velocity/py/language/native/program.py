@@ -1,0 +1,99 @@
+"""Builds the code of a program, as specified in _core/eval/program.h."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import IntEnum
+from struct import Struct, pack
+from typing import Any, NoReturn
+
+from velocity._core.codec import message_encode
+from velocity._core.errors import SchemaError
+from velocity.py.language.expressions.values import MISSING
+
+STEPS_MAX = 1024
+SIZE_MAX = 16 << 20  # bytes of code
+_PARTS_MAX, _PATH_MAX = 129, 65_535  # of a path: components and bytes
+_HEADER = Struct("<BHIqqq")
+
+
+class UnsupportedError(Exception):
+    """Only Python can evaluate this."""
+
+
+class Op(IntEnum):
+    """The core's step_op."""
+
+    LOAD, ID, SOURCE, CONSTANT, DECLINE, FIELD = range(6)
+    ADD, SUBTRACT, MULTIPLY, DIVIDE, FLOOR, CEIL, COMPARE, CHOOSE, IF_NULL = range(6, 15)
+    SIZE, IN, ELEMENT, LIST, OBJECT, REDUCE = range(15, 21)
+    DATE_PART, TRUNCATE, TRUNCATE_MONTHS, MATCH, LOOKUP = range(21, 26)
+    REQUIRE, KEEP, UNWIND, POSITION, OUTPUT = range(26, 31)
+
+
+# In the order of the core's group_op.
+ACCUMULATORS = ("$count", "$sum", "$avg", "$min", "$max", "$first", "$last", "$push", "$addToSet")
+
+
+def _refuse(_value: Any) -> NoReturn:
+    raise UnsupportedError
+
+
+def _field(name: str, value: Any) -> bytes:
+    try:
+        return message_encode({name: value}, _refuse, SIZE_MAX, False)[1:]
+    except (SchemaError, UnicodeEncodeError):
+        raise UnsupportedError from None
+
+
+def encoded_value(value: Any) -> bytes:
+    """Encode a value with inline names. MISSING has no bytes."""
+    return b"" if value is MISSING else _field("", value)[2:]
+
+
+def encoded_name(name: str) -> bytes:
+    return _field(name, None)[:-1]
+
+
+def encoded_path(parts: Iterable[str]) -> bytes:
+    try:
+        path = ".".join(parts).encode()
+    except UnicodeEncodeError:
+        raise UnsupportedError from None
+    if len(path) > _PATH_MAX or path.count(b".") >= _PARTS_MAX:
+        raise UnsupportedError
+    return path
+
+
+class Program:
+    """A growing list of steps. A register is the number of the step that writes it."""
+
+    def __init__(self) -> None:
+        self._steps: list[bytes] = []
+        self._known: dict[bytes, int] = {}
+        self._size = 0
+
+    def add(
+        self, op: Op, *arguments: int, first: int = 0, second: int = 0, data: bytes = b""
+    ) -> int:
+        """Append a step, unless an equal one has the result already, and return its register."""
+        if len(arguments) > STEPS_MAX:
+            raise UnsupportedError
+        header = _HEADER.pack(op, len(arguments), len(data), first, second, 0)
+        step = header + pack(f"<{len(arguments)}H", *arguments) + data
+        if op < Op.REQUIRE and step in self._known:
+            return self._known[step]
+        self._size += len(step)
+        if len(self._steps) == STEPS_MAX or self._size > SIZE_MAX:
+            raise UnsupportedError
+        self._known[step] = len(self._steps)
+        self._steps.append(step)
+        return len(self._steps) - 1
+
+    def constant(self, value: Any) -> int:
+        return self.add(Op.CONSTANT, data=encoded_value(value))
+
+    def code(self, outputs: Iterable[int]) -> bytes:
+        """Finish the program."""
+        self.add(Op.OUTPUT, *outputs)
+        return b"".join(self._steps)
