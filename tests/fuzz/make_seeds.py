@@ -99,6 +99,26 @@ def seed_edits():
     corpus_file.add("edit", "invalid", head + body)
 
 
+def seed_queries():
+    """Add calls on the collection of wire.py's `query_call`."""
+    from velocity.py.wire.values import encoded
+
+    rest = {"b": {"$not": {"$in": [None, "é"]}, "$exists": True}, "$nor": [{"c.0": b"x"}]}
+    update = {"$inc": {"a": 1}, "$push": {"b": {"$each": [{"c": 2.5}], "$slice": 3}}}
+    calls = {
+        "find": ("find", [{"a": {"$gt": 0, "$lte": 2.5}}, "-a", 2, 1, ["a"]], {"timeout": 3600}),
+        "find_one": ("find_one", [{"a": 1, **rest}], {"sort": ("a", "b"), "consistency": None}),
+        "count": ("count", [], {"filter": {"$or": [{"a": 1}, {"a": {"$in": [2, 3]}}]}}),
+        "merge": ("find_one_and_update", [{"a": 1}, {"$set": {"c": [{"d": 1}]}}, None, True], {}),
+        "edit": ("find_one_and_update", [{"a": 2}, update], {"return_new": False}),
+        "delete": ("find_one_and_delete", [{"a": {"$gte": 3}}, "a"], {}),
+        "declined": ("find", [{"a": float("nan")}], {}),
+    }
+    for name, (method, args, kwargs) in calls.items():
+        call = {"method": method, "collection": ["users", 1], "kwargs": kwargs, "args": args}
+        corpus_file.add("query_call", name, encoded(call))
+
+
 def seed_readers():
     """Add seeds of two documents each. documents.h describes the encoding of paths, and each target
     describes the bytes before them."""
@@ -254,6 +274,7 @@ def main():
         seed_runs(path)
     encode_bodies()
     seed_edits()
+    seed_queries()
     seed_readers()
     seed_wire()
     seed_calls()

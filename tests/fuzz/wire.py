@@ -7,12 +7,18 @@ import tempfile
 from contextlib import closing
 
 import velocity
-from support.serving import MailCaller
-from velocity._core.engine import WAITING, FastPathHandler, LastWriteWinsBatch, RemoteNames
+from support.serving import MailCaller, Raw
+from velocity._core.engine import (
+    WAITING,
+    FastPathHandler,
+    LastWriteWinsBatch,
+    RemoteNames,
+    is_query_call,
+)
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
-from velocity.py.wire.frames import Channel, FrameError
+from velocity.py.wire.frames import CALL, Channel, FrameError
 from velocity.py.wire.values import decode_value, decoded, encoded
 
 
@@ -67,6 +73,21 @@ def mailbox(data):
                 raise ValueError("the request was rejected")
 
 
+def query_call(data):
+    """A call that the core accepts is answered both before and after it has been prepared."""
+    if not is_query_call(data):
+        raise ValueError("the core declines the call")
+    with velocity.open() as db:
+        users = db.create_collection("users")
+        users.create_index("a")
+        users.put_many((str(n), {"a": n % 5, "b": [n], "c": None, "d": 0}) for n in range(20))
+        with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
+            raw.greet()
+            for request in (3, 4):
+                raw.send(request, CALL, data)
+                assert decoded(raw.channel.receive().payload).keys() & {"value", "type"}
+
+
 def call(data):
     """A replica stores the fields that the call's bytes are decoded to."""
     fields, members = decoded(data)["args"][1], Members(("n1",))
@@ -100,4 +121,4 @@ def write_codec(data):
         )
 
 
-TARGETS = [frames, fast_path, mailbox, call, write_codec]
+TARGETS = [frames, fast_path, mailbox, query_call, call, write_codec]

@@ -840,7 +840,9 @@ class Mailbox:
     reply_pending: bool  # a reply is outstanding
     def __init__(self, memory: int, fd: int, silence: float) -> None: ...
     def ask(self, request: int, call: FastPathCall, check_alive: Callable[[], object]) -> Any: ...
-    def exchange(self, request: int, kind: int, payload: bytes) -> Any: ...
+    def exchange(
+        self, request: int, kind: int, payload: bytes, check_alive: Callable[[], object] = ...
+    ) -> Any: ...
 
 class FastPathCall:
     """A fast-path call: encodes the request and decodes the reply."""
@@ -892,6 +894,19 @@ class FastPathHandler:
     def __init__(self, engine: Engine) -> None: ...
     def answer(self, kind: int, payload: bytes) -> bytes: ...
 
+def is_query_call(payload: bytes) -> bool: ...
+def query_call_parts(payload: bytes) -> tuple[bytes, bytes, bytes, bytes] | None: ...
+
+class Statements:
+    """The prepared statements of one server."""
+
+    executed: int  # calls that the core has executed
+    def __init__(self, engine: Engine, timeout: float, memory: int) -> None: ...
+    def prepare(
+        self, payload: bytes, collection: QueryBase, filter: Any, sort: Any, fields: Any
+    ) -> None: ...
+    def clear(self) -> None: ...
+
 class Request:
     """A request for Python to handle, once. A `kind` of 0 means that its connection has closed."""
 
@@ -899,8 +914,11 @@ class Request:
     request: int
     connection: int
     payload: bytes
+    seconds: float  # the duration of a slow query
     def begin(self) -> None:
         """Mark the request as being executed by this thread."""
+    def finish(self) -> None:
+        """Send the reply of a slow query, which the core has executed."""
     def restrict(self, reads: bool, writes: bool) -> None: ...
     def answer(self, kind: int, payload: bytes) -> None: ...
 
@@ -919,6 +937,7 @@ class SocketServer:
     def __init__(
         self,
         handler: FastPathHandler,
+        statements: Statements,
         sockets: list[int],
         refusals: tuple[bytes, ...],
         stall_timeout: float = 60.0,

@@ -5,13 +5,6 @@
 #include "python/pydict.h"
 #include "python/pynames.h"
 
-static const char *const operator_names[EDIT_OPERATORS] = {
-    [EDIT_SET] = "$set", [EDIT_UNSET] = "$unset", [EDIT_INC] = "$inc", [EDIT_MUL] = "$mul",
-    [EDIT_MIN] = "$min", [EDIT_MAX] = "$max", [EDIT_CURRENT_DATE] = "$currentDate",
-    [EDIT_SET_ON_INSERT] = "$setOnInsert", [EDIT_PUSH] = "$push", [EDIT_ADD_TO_SET] = "$addToSet",
-    [EDIT_PULL] = "$pull", [EDIT_PULL_ALL] = "$pullAll", [EDIT_POP] = "$pop",
-};
-
 typedef struct {
     vel_names *names;
     vel_buffer *out;
@@ -21,13 +14,7 @@ typedef struct {
 /* The operator with this name, or 0. */
 static uint8_t operator_of(PyObject *name) {
     if (!PyUnicode_CheckExact(name) || !PyUnicode_IS_ASCII(name)) return 0;
-    const char *text = PyUnicode_DATA(name);
-    size_t size = (size_t)PyUnicode_GET_LENGTH(name);
-    for (uint8_t op = EDIT_SET; op < EDIT_OPERATORS && size > 1; op++)
-        if (text[1] == operator_names[op][1] && size == strlen(operator_names[op]) &&
-            memcmp(text, operator_names[op], size) == 0)
-            return op;
-    return 0;
+    return edit_operator_named(PyUnicode_DATA(name), (size_t)PyUnicode_GET_LENGTH(name));
 }
 
 /* Call `add` for each item of an exact dict. These functions return false to decline, possibly with

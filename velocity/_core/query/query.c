@@ -1,6 +1,8 @@
 /* query.c: see query.h. */
 #include "query/query.h"
 
+#include "base/limits.h"
+#include "keydir/read.h"
 
 #define SET_MIN 1024u
 #define CLAIM_PREFETCH 2u  /* documents prefetched for the next claims */
@@ -143,6 +145,8 @@ VEL_INLINE bool is_current(const vel_query *q) {
 /* Read the documents of entries that were scanned after index_seq had the value `seq`. */
 static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, size_t count,
                                  bool attached, vel_buffer *records, vel_error *error) {
+    for (size_t i = 0; q->nonblock && i < count; i++)
+        if (engine_may_read_disk(q->e, q->c, reads[i].hash)) return VEL_BUSY;
     vel_status status =
         engine_read_hashes(q->e, q->c, reads, count, attached, q->locked, records, error);
     __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
@@ -153,6 +157,7 @@ static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, 
 /* Python may run a signal handler that closes the database, and closing waits for all active calls.
  * So leave the engine during the evaluation. */
 static vel_status evaluate_in_python(vel_query *q, const vel_record *r, bool *matches) {
+    if (limits_check()) return VEL_E_STOPPED;
     bool entered = q->entered;
     q->entered = false;
     if (entered) engine_leave(q->e);
@@ -206,7 +211,7 @@ static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capac
     for (;;) {
         vel_status status = merged ? query_merge_scan(q->merge, &q->cursor, hashes, capacity, count)
                                    : index_scan(&q->cursor, hashes, capacity, count, NULL);
-        if (vel_likely(status != VEL_BUSY) || attached) return status;
+        if (vel_likely(status != VEL_BUSY) || attached || q->nonblock) return status;
         status = merged ? query_merge_fault_in(q->merge, q->e, &q->cursor, q->locked, error)
                         : index_fault_in_next(q->e, &q->cursor, q->locked, error);
         if (status) return status;
@@ -335,6 +340,7 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
 
 vel_status query_step(vel_query *q, bool attached, vel_error *error) {
     if (q->first_only) return read_first(q, attached, error);
+    if (limits_check() || limits_hold(q->records.size)) return VEL_E_STOPPED;
     index_read reads[QUERY_SLICE];
     size_t count = 0;
     if (!q->other_read) return read_other(q, attached, error);

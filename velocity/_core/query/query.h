@@ -62,6 +62,7 @@ typedef struct {
     bool entered;               /* the caller has called engine_enter, and calls engine_leave
                                  * afterwards if this is still set */
     bool locked;                /* set by query_choose: commit_lock is held */
+    bool nonblock;              /* without the GIL: data on disk causes VEL_BUSY all the same */
     bool stable;                /* no index changed while the current slice was read */
     vel_filter *filter;         /* NULL: everything in the ranges matches */
     uint64_t skip, limit;

@@ -117,6 +117,7 @@ static bool send_out(vel_connection *c) {
 static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
     job->slot = (uint32_t)(c - s->slots);
     job->generation = c->generation;
+    job->checked = c->checked;
     s->held += job->held;
     c->open++;
     job_queue_put(queue, job);
@@ -129,22 +130,46 @@ static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
     else put_job(s, c, queue, job);
 }
 
-/* Move the reply that begins at `at` to the `synced` queue, where it waits for the sync. */
-static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m, size_t at,
-                          uint64_t seq) {
+/* Move the reply that begins at `at` into a new job. Returns NULL, and closes the connection, if
+ * out of memory. */
+static vel_job *hold_reply(vel_server *s, vel_connection *c, const vel_message *m, size_t at) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
     size_t from = at + FRAME_HEAD;
-    if (!job || buffer_copy(&job->reply, c->out.data + from, c->out.size - from)) {
-        if (job) job_free(job);
+    bool held = job && !buffer_copy(&job->reply, c->out.data + from, c->out.size - from);
+    c->out.size = at;
+    if (held) return job;
+    if (job) job_free(job);
+    refuse(s, c, REFUSE_FULL, m->request, "out of memory for the reply");
+    return NULL;
+}
+
+/* Move the reply that begins at `at` to the `synced` queue, where it waits for the sync. */
+static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m, size_t at,
+                          uint64_t seq, query_timing timing) {
+    vel_job *job = hold_reply(s, c, m, at);
+    if (!job) {
         engine_leave(s->handler->engine);
-        c->out.size = at;
-        refuse(s, c, REFUSE_FULL, m->request, "out of memory for the reply");
         return;
     }
-    c->out.size = at;
     job->seq = seq;
     job->synced = true;
+    job->timing = timing;
     put_job(s, c, &s->synced, job);
+}
+
+/* End the reply that begins at `at`. That of a slow query is sent after Python has logged it. */
+static void end_reply(vel_server *s, vel_connection *c, const vel_message *m, size_t at,
+                      query_timing timing) {
+    int64_t slow_ns = timing.start ? query_timing_end(s->handler->engine, timing) : 0;
+    vel_job *job;
+    if (!slow_ns) {
+        /* Cannot fail: the handlers limit the size of a reply. */
+        (void)frame_end(&c->out, at, m->request, m->kind == FRAME_CALL ? FRAME_RESULT : m->kind);
+    } else if ((job = hold_reply(s, c, m, at))) {
+        job->kind = FRAME_RESULT;
+        job->slow_ns = slow_ns;
+        put_job(s, c, &s->calls, job);
+    }
 }
 
 /* Handle a fast path request on the server thread. A slow request goes to the `slow` queue. A
@@ -152,8 +177,10 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
 static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m) {
     vel_engine *e = s->handler->engine;
     handler_result result;
+    query_timing timing;
     vel_error error;
     size_t at;
+    result.applied = false;
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (status) {
@@ -163,19 +190,17 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
     status = frame_begin(&c->out, &at);
     if (!status) {
         mark_enter(mark_of(s, (uint32_t)(c - s->slots)));
-        status = handle_request(s->handler, m->kind, m->payload, m->size, true, &c->out, &result,
-                                &error);
+        status = server_handle(s, m, c->checked, true, &c->out, &result, &timing, &error);
         mark_leave();
         if (status) c->out.size = at;
         else if (result.seq && e->options.sync_writes) {
-            wait_for_sync(s, c, m, at, result.seq);
+            wait_for_sync(s, c, m, at, result.seq, timing);
             return;
         }
     }
     engine_leave(e);
     if (!status) {
-        /* Cannot fail: the handler limits the size of a reply. */
-        (void)frame_end(&c->out, at, m->request, m->kind);
+        end_reply(s, c, m, at, timing);
     } else if (status == VEL_BUSY) {
         enqueue(s, c, &s->slow, m);
     } else if (status == VEL_E_INVALID) {
@@ -206,12 +231,10 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
     case FRAME_CANCEL:
         enqueue(s, c, &s->control, m);
         break;
-    case FRAME_CALL:
-        enqueue(s, c, &s->calls, m);
-        break;
     case FRAME_MAILBOX:
         mail_open(s, c, m->request);
         break;
+    case FRAME_CALL:
     case FRAME_READ:
     case FRAME_APPLY:
         if (needs_check(c->checked, m->kind)) enqueue(s, c, &s->calls, m);

@@ -42,6 +42,7 @@ typedef struct {
 
 struct vel_server {
     vel_handler *handler;
+    vel_statements *statements;
     pid_t pid;                        /* of the serving process */
     vel_poller *poller;
     int sockets[SERVER_SOCKETS_MAX];  /* listening; -1: closed */
@@ -72,9 +73,22 @@ VEL_INLINE uint32_t key_of(const vel_server *s, const vel_connection *c) {
     return s->socket_count + (uint32_t)(c - s->slots);
 }
 
-/* Whether Python must check a fast path request of this kind. checked: CHECK_*. */
+/* Whether Python must check a fast path request of this kind. checked: CHECK_*. For a FRAME_CALL,
+ * server_handle also declines writes that Python must check. */
 VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
-    return checked & (kind == FRAME_READ ? CHECK_READS : CHECK_WRITES);
+    return checked & (kind == FRAME_READ || kind == FRAME_CALL ? CHECK_READS : CHECK_WRITES);
+}
+
+/* Pass a request to handle_request or handle_query. */
+VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t checked,
+                                    bool nonblock, vel_buffer *out, handler_result *result,
+                                    query_timing *timing, vel_error *error) {
+    timing->start = 0;
+    if (m->kind != FRAME_CALL)
+        return handle_request(s->handler, m->kind, m->payload, m->size, nonblock, out, result,
+                              error);
+    int flags = (nonblock ? QUERY_NONBLOCK : 0) | (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
+    return handle_query(s->statements, m->payload, m->size, flags, out, result, timing);
 }
 
 /* Begin a connection. c->fd is the socket that was accepted. */
@@ -99,8 +113,12 @@ VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t slot) {
 /* workers.c: the threads of the `slow` and `synced` job queues. */
 vel_status workers_start(vel_server *s);
 void workers_stop(vel_server *s);
-/* Return a finished job to the server thread. Any thread. */
-void server_done(vel_server *s, vel_job *job);
+/* Execute a job, with the reply in job->reply. Returns as server_handle does. Any thread. Requires:
+ * engine_enter. */
+vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_error *error);
+/* Complete a job that has been executed and synced: set the kind of its reply, and count it.
+ * Returns the queue to put it in. Any thread. */
+vel_job_queue *job_complete(vel_server *s, vel_job *job);
 
 /* mail.c: mailboxes, one for each connection that requests one. */
 void mail_open(vel_server *s, vel_connection *c, uint32_t request);

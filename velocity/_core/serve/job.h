@@ -5,18 +5,20 @@
 #ifndef VEL_JOB_H
 #define VEL_JOB_H
 
-#include "base/base.h"
+#include "serve/query_handler.h"
 
 typedef struct vel_job {
     struct vel_job *next;
     uint32_t slot, generation;  /* identify the connection */
     uint32_t request;
     uint8_t kind;          /* of the request; once answered, of the reply (0: no reply) */
-    uint8_t checked;       /* with FRAME_WELCOME: the connection's CHECK_* (server.h) */
+    uint8_t checked;       /* the connection's CHECK_* (server.h); FRAME_WELCOME sets them */
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
     bool synced;           /* the reply is ready and waits for a sync */
     uint64_t seq;          /* the sequence number that must be durable */
+    query_timing timing;   /* of a call that the core has executed */
+    int64_t slow_ns;       /* its duration if Python must log it as a slow query, else 0 */
     size_t held;           /* bytes of the request, as counted in the server's `held` */
     vel_buffer payload;
     vel_buffer reply;

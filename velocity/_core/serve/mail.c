@@ -40,18 +40,14 @@ static vel_job *enqueue(vel_mail *m, vel_job_queue *queue, vel_job *job) {
 static vel_status handle(vel_mail *m, vel_job *job) {
     vel_server *s = m->server;
     vel_engine *e = s->handler->engine;
-    vel_mark *mark = mark_of(s, m->slot);
     handler_result result = {0};
     vel_error error;
     error_begin(&error);
-    mark_begin(mark, job->request);
+    mark_begin(mark_of(s, m->slot), job->request);
     if (needs_check(m->checked, job->kind)) return VEL_BUSY;
     vel_status status = engine_enter(e);
     if (status) return status;
-    mark_enter(mark);
-    status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size, false,
-                            &job->reply, &result, &error);
-    mark_leave();
+    status = job_execute(s, job, &result, &error);
     bool reply_lost = status && result.applied;  /* applied, but no memory for the reply */
     if (!status) status = engine_wait_synced(e, result.seq, &error);
     engine_leave(e);
@@ -69,20 +65,23 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     job->slot = m->slot;
     job->generation = m->generation;
     job->mail = m;
+    job->checked = m->checked;
     job->reply.size = 0;
     vel_status status = mailbox_take(m->box, &job->request, &job->kind, &job->payload);
     if (!status) status = handle(m, job);
     else job->fault = status == VEL_E_NOMEM ? "out of memory for the request"
                                             : "invalid request in the mailbox";
     uint32_t request = job->request;
-    if (!status && job->reply.size && job->reply.size <= MAIL_REPLY_MAX) {
+    bool fits = !status && job->reply.size && job->reply.size <= MAIL_REPLY_MAX;
+    /* Python repeats a request that has failed, and raises the error. */
+    vel_job_queue *queue = !status ? job_complete(s, job) : job->fault ? &s->done : &s->calls;
+    if (fits && queue == &s->done) {
         mail_put(out, m->box->reply, count, request, job->kind, job->reply.data,
                  (uint32_t)job->reply.size);
         return job;
     }
-    bool finished = !status || job->fault;  /* otherwise Python repeats it and raises the error */
-    if (!finished) buffer_free(&job->reply);
-    job = enqueue(m, finished ? &s->done : &s->calls, job);
+    if (status) buffer_free(&job->reply);
+    job = enqueue(m, queue, job);
     mail_put(out, m->box->reply, count, request, 0, NULL, 0);
     return job;
 }

@@ -106,7 +106,8 @@ vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind
     uint32_t request_kind = atomic_get_relaxed(&box->request_head.kind);
     *request = atomic_get_relaxed(&box->request_head.request);
     payload->size = 0;
-    if (size > MAIL_REQUEST_MAX || (request_kind != FRAME_READ && request_kind != FRAME_APPLY))
+    if (size > MAIL_REQUEST_MAX ||
+        (request_kind != FRAME_READ && request_kind != FRAME_APPLY && request_kind != FRAME_CALL))
         return VEL_E_CORRUPT;
     if (buffer_reserve(payload, size)) return VEL_E_NOMEM;
     if (size) memcpy(payload->data, box->request, size);

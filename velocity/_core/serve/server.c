@@ -115,7 +115,8 @@ static void begin_to_stop(vel_server *s) {
     close_sockets(s);
     for (vel_job *job = job_queue_take(&s->calls, 0, true), *next; job; job = next) {
         next = job->next;
-        server_reply(s, job, 0, NULL, 0);
+        if (job->kind == FRAME_RESULT) server_done(s, job);  /* it has been executed */
+        else server_reply(s, job, 0, NULL, 0);
     }
 }
 
@@ -280,13 +281,14 @@ static vel_status open_parts(vel_server *s, const vel_buffer refusals[REFUSALS],
     return status ? status : watch_sockets(s, error);
 }
 
-vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
-                       const vel_buffer refusals[REFUSALS], int64_t stall_timeout, vel_mark *marks,
-                       vel_server **out, vel_error *error) {
+vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
+                       uint32_t count, const vel_buffer refusals[REFUSALS], int64_t stall_timeout,
+                       vel_mark *marks, vel_server **out, vel_error *error) {
     vel_server *s = calloc(1, sizeof *s);
     vel_status status = s && count <= SERVER_SOCKETS_MAX ? VEL_OK : VEL_E_NOMEM;
     if (!status) {
         s->handler = handler;
+    s->statements = statements;
         s->pid = getpid();
         s->stall_timeout = stall_timeout;
         s->marks = marks;

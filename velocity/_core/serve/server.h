@@ -1,11 +1,14 @@
 /* server.h: serves an engine on sockets.
  *
  * One thread, the server thread, owns all sockets. It answers short document reads and writes
- * itself (handler.h), and never waits for the GIL or the disk. Other requests go to job queues:
+ * (handler.h) and prepared queries (query_handler.h) itself, and never waits for the GIL or the
+ * disk. Other requests go to job queues:
  * - `slow`: long reads and writes. Its threads do not use Python either.
  * - `synced`: in sync_writes mode, replies that wait for a sync. Its thread syncs once for all that
  *   have accumulated (group commit).
- * - `calls`: requests that need Python. The Python layer gets them from server_take.
+ * - `calls`: requests that need Python. The Python layer gets them from server_take. A job of
+ *   kind FRAME_RESULT is a slow query that the core has executed: Python logs it, and then calls
+ *   server_done.
  * - `control`: likewise, for short requests that must not wait behind calls (handshakes,
  *   cancellations, disconnects).
  * - `done`: finished jobs from all of these. The server thread sends their replies.
@@ -13,8 +16,8 @@
  * The server stops reading from a connection that has too many outstanding requests or does not
  * read its replies. It closes a connection that sends malformed data or stalls within a message.
  *
- * Threads: any thread may call server_take, server_reply and server_stop. One thread calls the
- * others.
+ * Threads: any thread may call server_take, server_reply, server_done and server_stop. One thread
+ * calls the others.
  */
 #ifndef VEL_SERVER_H
 #define VEL_SERVER_H
@@ -40,9 +43,9 @@ typedef struct vel_server vel_server;
  * copied. stall_timeout: ns for which a client may stall within a message or leave replies unread;
  * the handshake has at most 10 seconds. marks: CONNECTIONS_MAX request marks, owned by the caller,
  * or NULL. Returns VEL_OK; VEL_E_NOMEM; VEL_E_IO with *error. */
-vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
-                       const vel_buffer refusals[REFUSALS], int64_t stall_timeout, vel_mark *marks,
-                       vel_server **out, vel_error *error);
+vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
+                       uint32_t count, const vel_buffer refusals[REFUSALS], int64_t stall_timeout,
+                       vel_mark *marks, vel_server **out, vel_error *error);
 /* Attribute this thread's writes to the request, until server_reply. */
 void server_work_on(vel_server *s, const vel_job *job);
 
@@ -59,6 +62,8 @@ bool server_has_stopped(vel_server *s);
 /* Answer a request. kind 0: send no reply, for a request that had no effect. The server takes
  * ownership of the job. The payload is copied. */
 void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
+/* Return a job that has its reply to the server thread, which takes ownership of it. */
+void server_done(vel_server *s, vel_job *job);
 /* Like server_reply, for a request whose execution failed: reports that its outcome is unknown. */
 void server_abandon(vel_server *s, vel_job *job);
 

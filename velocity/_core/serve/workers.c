@@ -9,6 +9,34 @@ void server_done(vel_server *s, vel_job *job) {
     poller_wake(s->poller);
 }
 
+vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_error *error) {
+    vel_message m = {job->request, job->kind, job->payload.data, job->payload.size};
+    mark_enter(mark_of(s, job->slot));
+    vel_status status =
+        server_handle(s, &m, job->checked, false, &job->reply, result, &job->timing, error);
+    mark_leave();
+    return status;
+}
+
+vel_job_queue *job_complete(vel_server *s, vel_job *job) {
+    if (job->kind != FRAME_CALL) return &s->done;
+    if (!job->reply.size) {  /* applied, but no memory for the reply */
+        const vel_buffer *unknown = &s->refusals[REFUSE_FULL];
+        buffer_free(&job->reply);
+        (void)buffer_copy(&job->reply, unknown->data, unknown->size);
+        job->kind = FRAME_ERROR;
+        return &s->done;
+    }
+    job->kind = FRAME_RESULT;
+    job->slow_ns = query_timing_end(s->handler->engine, job->timing);
+    return job->slow_ns ? &s->calls : &s->done;
+}
+
+static void complete(vel_server *s, vel_job *job) {
+    if (job_complete(s, job) == &s->done) server_done(s, job);
+    else job_queue_put(&s->calls, job);
+}
+
 /* A failed request goes to the `calls` queue, where Python repeats it and raises the error. */
 static void handle_job(vel_server *s, vel_job *job) {
     vel_engine *e = s->handler->engine;
@@ -17,10 +45,7 @@ static void handle_job(vel_server *s, vel_job *job) {
     error_begin(&error);
     vel_status status = engine_enter(e);
     if (!status) {
-        mark_enter(mark_of(s, job->slot));
-        status = handle_request(s->handler, job->kind, job->payload.data, job->payload.size,
-                                false, &job->reply, &result, &error);
-        mark_leave();
+        status = job_execute(s, job, &result, &error);
         if (!status && result.seq && e->options.sync_writes) {
             job->seq = result.seq;
             job_queue_put(&s->synced, job);
@@ -29,7 +54,7 @@ static void handle_job(vel_server *s, vel_job *job) {
         engine_leave(e);
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     }
-    if (!status || result.applied) server_done(s, job);
+    if (!status || result.applied) complete(s, job);
     else job_queue_put(&s->calls, job);
 }
 
@@ -58,7 +83,7 @@ static void *sync_main(void *context) {
             vel_status status = engine_wait_synced(e, job->seq, &error);
             engine_leave(e);
             if (!status) {
-                server_done(s, job);
+                complete(s, job);
             } else {
                 buffer_free(&job->reply);
                 job_queue_put(&s->calls, job);

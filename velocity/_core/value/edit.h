@@ -25,6 +25,9 @@ typedef enum {
     EDIT_OPERATORS
 } edit_operator;
 
+/* The edit_operator with this name, such as "$set", or 0. */
+uint8_t edit_operator_named(const uint8_t *name, size_t size);
+
 /* The elements that a list operator adds or removes, and the modifiers of $push. */
 typedef struct {
     const uint8_t *at, *end;

@@ -2,6 +2,21 @@
 #include "value/edit.h"
 #include "value/value_parts.h"
 
+static const char *const operator_names[EDIT_OPERATORS] = {
+    [EDIT_SET] = "$set", [EDIT_UNSET] = "$unset", [EDIT_INC] = "$inc", [EDIT_MUL] = "$mul",
+    [EDIT_MIN] = "$min", [EDIT_MAX] = "$max", [EDIT_CURRENT_DATE] = "$currentDate",
+    [EDIT_SET_ON_INSERT] = "$setOnInsert", [EDIT_PUSH] = "$push", [EDIT_ADD_TO_SET] = "$addToSet",
+    [EDIT_PULL] = "$pull", [EDIT_PULL_ALL] = "$pullAll", [EDIT_POP] = "$pop",
+};
+
+uint8_t edit_operator_named(const uint8_t *name, size_t size) {
+    for (uint8_t op = EDIT_SET; op < EDIT_OPERATORS && size > 1; op++)
+        if (name[1] == (uint8_t)operator_names[op][1] && size == strlen(operator_names[op]) &&
+            memcmp(name, operator_names[op], size) == 0)
+            return op;
+    return 0;
+}
+
 static bool is_named(const vel_field *f, const char *name) {
     return f->name_size == strlen(name) && memcmp(f->name, name, f->name_size) == 0;
 }

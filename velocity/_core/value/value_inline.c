@@ -24,6 +24,7 @@ typedef struct {
     vel_buffer *out;
     bool to_inline;  /* write names inline; otherwise write their numbers */
     vel_names *growing;  /* `names`, if missing ones are added; otherwise NULL */
+    bool operators;  /* names that begin with $ are allowed, and stay inline */
 } copy;
 
 static bool add_number(const copy *c, const vel_field *f) {
@@ -46,6 +47,10 @@ static bool add_name(const copy *c, const vel_field *f) {
     return true;
 }
 
+static bool is_inline(const copy *c, const vel_field *f) {
+    return c->to_inline || (c->operators && f->name_size && *f->name == '$');
+}
+
 static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int depth);
 
 static bool add_fields(const copy *c, const uint8_t *p, const uint8_t *end, int depth) {
@@ -54,7 +59,8 @@ static bool add_fields(const copy *c, const uint8_t *p, const uint8_t *end, int 
     vel_status status = fields_begin(&it, p, (size_t)(end - p));
     if (status || !add_varint(c->out, it.left)) return false;
     while (!(status = fields_next(&it, &f)))
-        if (!(c->to_inline ? add_name : add_number)(c, &f) || !add_value(c, f.value, f.next, depth))
+        if (!(is_inline(c, &f) ? add_name : add_number)(c, &f) ||
+            !add_value(c, f.value, f.next, depth))
             return false;
     return status == VEL_END;
 }
@@ -122,14 +128,20 @@ static bool add_body(const copy *c, const uint8_t *value, const uint8_t *end) {
 
 bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
                       vel_buffer *out) {
-    return add_body(&(copy){names, out, false, NULL}, value, end);
+    return add_body(&(copy){.names = names, .out = out}, value, end);
 }
 
 bool body_adopt_inline(const uint8_t *value, const uint8_t *end, vel_names *names,
                        vel_buffer *out) {
-    return add_body(&(copy){names, out, false, names}, value, end);
+    return add_body(&(copy){.names = names, .out = out, .growing = names}, value, end);
+}
+
+bool value_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                       vel_buffer *out) {
+    return add_value(&(copy){.names = names, .out = out, .operators = true}, value, end, 0);
 }
 
 bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
-    return add_container(&(copy){names, out, true, NULL}, false, body, body + size, 0);
+    copy c = {.names = names, .out = out, .to_inline = true};
+    return add_container(&c, false, body, body + size, 0);
 }

@@ -21,6 +21,10 @@ bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names 
 /* Like body_from_inline, but names without a number are added. They remain even on failure. */
 bool body_adopt_inline(const uint8_t *value, const uint8_t *end, vel_names *names,
                        vel_buffer *out);
+/* Like body_from_inline, for any value, whose fields may be operators. After a failure *out has a
+ * part of it. Requires: body_validate has accepted the message. */
+bool value_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                       vel_buffer *out);
 /* Convert a body to an object of a message, and append it. Returns false if a field could be
  * mistaken for a marker, or if out of memory. */
 bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out);

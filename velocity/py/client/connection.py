@@ -11,16 +11,18 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-from velocity._core.engine import ConnectionState, Mailbox, has_input
+from velocity._core.engine import ENDED, WAITING, ConnectionState, Mailbox, has_input, is_query_call
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
-from velocity.py.wire.features import Features
+from velocity.py.wire.features import MAILBOX_QUERIES, Features
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
+    CALL,
     ERROR,
     MAILBOX,
+    RESULT,
     Channel,
     FrameError,
     Message,
@@ -127,10 +129,14 @@ class Connection(Channel):
         Raises UnavailableError if it may have taken effect without a reply.
         """
         try:
-            if not sent:
-                self._send_request(kind, payload)
+            if not sent and (mailbox := self._mailbox_for(kind, payload)):
                 sent = True
-            reply = self._receive_reply()
+                reply = self._ask_mailbox(mailbox, payload)
+            else:
+                if not sent:
+                    self._send_request(kind, payload)
+                    sent = True
+                reply = self._receive_reply()
         except BaseException as error:  # also KeyboardInterrupt: the reply may still arrive
             self.close()
             if not isinstance(error, (*BROKEN, UnavailableError)):
@@ -146,6 +152,21 @@ class Connection(Channel):
         if reply is None:
             self.close()
         return reply
+
+    def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
+        """Return the mailbox if the request is a query that the server's core may execute."""
+        if kind == CALL and MAILBOX_QUERIES in self.features and is_query_call(payload):
+            return self.find_mailbox()
+        return None
+
+    def _ask_mailbox(self, mailbox: Mailbox, payload: bytes) -> Message | None:
+        """Send a CALL through the mailbox, and return its reply as `_receive_reply` does."""
+        request = self.state.next_request()
+        result = mailbox.exchange(request, CALL, payload, self.check_alive)
+        if result is not WAITING:
+            return None if result is ENDED else Message(request, RESULT, result)
+        mailbox.reply_pending = False  # if no reply comes, `ask` closes the connection
+        return self._receive_reply()
 
     def _send_request(self, kind: int, payload: bytes) -> None:
         """Send a small request without first polling the socket."""

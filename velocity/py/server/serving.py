@@ -1,7 +1,7 @@
 """Server: serves an open database to other processes.
 
-The core handles reads and writes of documents on its own thread, which never waits for the GIL. All
-other calls run here, on a pool of threads that grows and shrinks with the load.
+The core handles reads and writes of documents, and prepared queries, without waiting for the GIL.
+All other calls run here, on a pool of threads that grows and shrinks with the load.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from velocity.py.server.guard import Guard
 from velocity.py.server.idle_watches import IdleWatches
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
+from velocity.py.server.prepared_queries import PreparedQueries
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
@@ -31,7 +32,8 @@ from velocity.py.server.watch_request import WatchIsIdle
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import OUTCOME_TEXT, error_data
-from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME
+from velocity.py.wire.features import MAILBOX_QUERIES
+from velocity.py.wire.frames import CALL, ERROR, HELLO, RESULT, WELCOME
 from velocity.py.wire.handshake import STOP_NOTICE, check_hello
 from velocity.py.wire.values import encoded
 
@@ -84,6 +86,7 @@ class Server:
         self._rejections = RejectionLog()
         self._lock = native_lock()  # guards _threads
         self._handler = FastPathHandler(backend.engine)
+        self._queries = PreparedQueries(db)
         sockets = []
         try:
             for address in addresses:
@@ -96,7 +99,14 @@ class Server:
                 else:
                     self._threaded.append(ThreadServer(db, listener.socket, its_tls, stall_timeout))
             descriptors = [each.detach() for each in sockets]
-            self._core = SocketServer(self._handler, descriptors, _refusals(), stall_timeout, marks)
+            self._core = SocketServer(
+                self._handler,
+                self._queries.statements,
+                descriptors,
+                _refusals(),
+                stall_timeout,
+                marks,
+            )
         except BaseException:
             self._close_listeners()
             raise
@@ -157,6 +167,7 @@ class Server:
         with self._lock:
             threads = list(self._threads.values())
         join_with_grace(threads + self._idle_watches.close())
+        self._queries.statements.clear()
 
     def _start(self, work: Callable[..., None], *args: object) -> None:
         registered = Wait()
@@ -192,7 +203,7 @@ class Server:
             slot, generation = divmod(request.connection, 1 << 32)
             mark = {"place": slot, "turn": generation} if self._shared else {}
             # A mailbox is no faster for requests that Python must check.
-            about = welcome(self._db, mailboxes=not guard.checks_reads, **mark)
+            about = welcome(self._db, [MAILBOX_QUERIES], mailboxes=not guard.checks_reads, **mark)
         except VelocityError as error:
             if isinstance(error, PermissionDeniedError):
                 self._rejections.warn("rejected a connection", str(error))
@@ -208,6 +219,10 @@ class Server:
             if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
                     self._start(self._handle_calls, IDLE)
+            if request.kind == RESULT:
+                self._queries.log_slow(request.payload, request.seconds)
+                request.finish()
+                continue
             client = self._sessions.get(request.connection)
             if client is None:
                 continue  # the client has disconnected
@@ -219,6 +234,8 @@ class Server:
                 except WatchIsIdle as waiting:
                     self._idle_watches.add(waiting.request, request)
                     continue
+                if reply[0] == RESULT:
+                    self._queries.prepare(request.payload)
             else:
                 reply = guard.answer_documents(self._handler, request.kind, request.payload)
             request.answer(*reply)

@@ -97,9 +97,9 @@ cdef class Mailbox:
         memcpy(buffer, self.box.reply, size)  # the server could modify it during decoding
         return call._finish(buffer, size)
 
-    def exchange(self, uint32_t request, uint8_t kind, bytes payload not None):
+    def exchange(self, uint32_t request, uint8_t kind, bytes payload not None, check_alive=int):
         """Send any request and return the reply's payload, or ENDED or WAITING as in `ask`."""
-        cdef mail_reply outcome = self._wait(request, kind, payload, int)
+        cdef mail_reply outcome = self._wait(request, kind, payload, check_alive)
         if outcome != REPLY_READY:
             return ENDED if outcome == REPLY_NOT_EXECUTED else WAITING
         return PyBytes_FromStringAndSize(<const char *>self.box.reply, self.box.reply_head.size)

@@ -6,6 +6,10 @@ cdef extern from "value/record.h" nogil:
 
 DEF PACKED_NAMES_MAX = 1000  # with more names, documents are encoded individually
 DEF STAMP_MAX = 1 << 62      # ns, in the year 2116; later commit timestamps must not overflow
+DEF RECENT_DICTIONARIES = 32
+DEF RECENT_DICTIONARY_BYTES = 16384
+
+cdef dict recent_dictionaries = {}  # the payload of a define -> _SharedNames
 
 
 def pack_documents(list documents not None):
@@ -38,15 +42,30 @@ def pack_documents(list documents not None):
         buffer_free(&defined)
 
 
+cdef _SharedNames unpack_names(bytes names):
+    """Return the name dictionary of a define. Each reply to a query repeats its collection's, so
+    recent ones are reused.
+    """
+    cdef const uint8_t *defined = names
+    cdef _SharedNames shared = recent_dictionaries.get(names)
+    if shared is not None:
+        return shared
+    shared = _SharedNames.__new__(_SharedNames)
+    if len(names) < 8 or not load_u32(defined) or not shared.learn(defined, len(names)):
+        raise ValueError("malformed message: invalid field names")
+    if len(names) <= RECENT_DICTIONARY_BYTES:
+        if len(recent_dictionaries) >= RECENT_DICTIONARIES:
+            recent_dictionaries.clear()
+        recent_dictionaries[names] = shared
+    return shared
+
+
 def unpack_documents(bytes names not None, bytes records not None):
     """Invert pack_documents. Raises ValueError if the input is malformed."""
-    cdef _SharedNames shared = _SharedNames.__new__(_SharedNames)
-    cdef const uint8_t *defined = names
+    cdef _SharedNames shared = unpack_names(names)
     cdef const uint8_t *at = records
     cdef const uint8_t *end = at + len(records)
     cdef list documents = []
-    if len(names) < 8 or not load_u32(defined) or not shared.learn(defined, len(names)):
-        raise ValueError("malformed message: invalid field names")
     while at < end:
         if fast_path_check_record(at, end - at, shared.names):
             raise ValueError("malformed message: invalid document")

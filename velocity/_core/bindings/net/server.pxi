@@ -21,6 +21,7 @@ cdef extern from "serve/job.h" nogil:
     ctypedef struct vel_job:
         uint32_t slot, generation, request
         uint8_t kind, checked
+        int64_t slow_ns
         vel_buffer payload
 
 cdef extern from "serve/server.h" nogil:
@@ -36,14 +37,15 @@ cdef extern from "serve/server.h" nogil:
     uint64_t engine_recovered(const vel_engine *e)
     ctypedef struct server_counts:
         uint64_t connections, requests, refused
-    vel_status server_open(vel_handler *handler, const int *sockets, uint32_t count,
-                           const vel_buffer *refusals, int64_t stall_timeout, vel_mark *marks,
-                           vel_server **out, vel_error *error)
+    vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
+                           uint32_t count, const vel_buffer *refusals, int64_t stall_timeout,
+                           vel_mark *marks, vel_server **out, vel_error *error)
     void server_work_on(vel_server *s, const vel_job *job)
     vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)
     bint server_is_backlogged(vel_server *s, server_queue queue)
     bint server_has_stopped(vel_server *s)
     void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
+    void server_done(vel_server *s, vel_job *job)
     void server_abandon(vel_server *s, vel_job *job)
     void server_count(vel_server *s, server_counts *out)
     void server_stop(vel_server *s)
@@ -124,17 +126,24 @@ cdef class FastPathHandler:
 @cython.final
 @cython.no_gc
 cdef class Request:
-    """A request for Python to handle. If it is freed before `begin`, no reply is sent."""
+    """A request for Python to handle. If it is freed before `begin`, no reply is sent.
+
+    One of kind RESULT is a slow query that the core has executed. Its payload is that of the CALL,
+    and `finish` sends the reply.
+    """
 
     cdef SocketServer _server
     cdef vel_job *job
     cdef readonly int kind         # frame kind; 0: the connection has closed
     cdef readonly uint32_t request
     cdef readonly uint64_t connection
+    cdef readonly double seconds   # the duration of a slow query
     cdef bint _begun
 
     def __dealloc__(self):
-        if self.job != NULL and self._begun:
+        if self.seconds:
+            self.finish()
+        elif self.job != NULL and self._begun:
             server_abandon(self._server.s, self.job)
         elif self.job != NULL:
             server_reply(self._server.s, self.job, 0, NULL, 0)
@@ -151,8 +160,15 @@ cdef class Request:
         self._begun = True
         server_work_on(self._server.s, self.job)
 
+    cpdef finish(self):
+        """Send the reply of a slow query. Idempotent."""
+        cdef vel_job *job = self.job
+        self.job = NULL
+        if job != NULL:
+            server_done(self._server.s, job)
+
     def restrict(self, bint reads, bint writes):
-        """For a handshake: pass the connection's READ or APPLY frames to Python, to be checked."""
+        """For a handshake: pass the connection's reads or writes to Python, to be checked."""
         if self.job == NULL:
             raise ValueError("the request has already been answered")
         self.job.checked = (CHECK_READS if reads else 0) | (CHECK_WRITES if writes else 0)
@@ -181,12 +197,14 @@ cdef class SocketServer:
     """
 
     cdef FastPathHandler _handler
+    cdef Statements _statements
     cdef vel_server *s
     cdef bint _joined
     cdef uint8_t[::1] _marks  # keeps the memory alive
 
-    def __cinit__(self, FastPathHandler handler not None, list sockets not None,
-                  tuple refusals not None, double stall_timeout=60.0, uint8_t[::1] marks=None):
+    def __cinit__(self, FastPathHandler handler not None, Statements statements not None,
+                  list sockets not None, tuple refusals not None, double stall_timeout=60.0,
+                  uint8_t[::1] marks=None):
         cdef int fds[SERVER_SOCKETS_MAX]
         cdef vel_buffer payloads[REFUSALS]
         cdef vel_error error
@@ -208,9 +226,10 @@ cdef class SocketServer:
                 raise ValueError(f"marks must hold at least {CONNECTIONS_MAX} request marks")
             mark_memory = <vel_mark *>&marks[0]
         error.path[0] = error.what[0] = 0
-        self._handler, self._marks = handler, marks
+        self._handler, self._statements, self._marks = handler, statements, marks
         with nogil:
-            status = server_open(&handler.a, fds, count, payloads, ns, mark_memory, &self.s, &error)
+            status = server_open(&handler.a, &statements.table, fds, count, payloads, ns,
+                                 mark_memory, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
         pyfork_init()
@@ -246,6 +265,7 @@ cdef class SocketServer:
         request = Request.__new__(Request)
         request._server, request.job = self, job
         request.kind, request.request = job.kind, job.request
+        request.seconds = job.slow_ns / 1e9
         request.connection = <uint64_t>job.slot << 32 | job.generation
         return request
 

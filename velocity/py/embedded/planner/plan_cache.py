@@ -6,7 +6,7 @@ that form its index keys (plan_cache.pxi).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from math import prod
@@ -21,6 +21,23 @@ from velocity.py.language.conditions import Bound
 Positions = dict[tuple[str, str], range]
 
 
+@dataclass(frozen=True, slots=True)
+class RangeMaker:
+    """Computes a field's range from a filter's values."""
+
+    low: tuple[int, bool] | None  # the position of the bound, and whether it is included
+    high: tuple[int, bool] | None
+    direction: int
+
+    def __call__(self, values: list[Any]) -> Range | None:
+        low, high = self.low, self.high
+        return range_of(
+            Bound(values[low[0]], low[1]) if low else None,
+            Bound(values[high[0]], high[1]) if high else None,
+            self.direction,
+        )
+
+
 @dataclass(frozen=True)
 class CachedSource:
     """The ranges to read from one index."""
@@ -29,7 +46,7 @@ class CachedSource:
     multikey: int  # the index's multikey_fields at planning time
     equals: list[tuple[int, int]]  # per leading field: first position, number of values
     merged: int  # how many of those fields are the prefix of merged ranges, or 0
-    range_of: Callable[[list[Any]], Range | None] | None  # for the next field
+    range_of: RangeMaker | None  # for the next field
 
     @property
     def ranges(self) -> int:
@@ -163,28 +180,15 @@ def _positions(filter: Mapping[str, Any], start: int) -> Positions:
     return positions
 
 
-def _range_maker(
-    positions: Positions, path: str, direction: int
-) -> Callable[[list[Any]], Range | None]:
-    """Return a function that computes a field's range from a filter's values.
-
-    Raises KeyError if its bounds are nested.
-    """
+def _range_maker(positions: Positions, path: str, direction: int) -> RangeMaker:
+    """Return the range of a field. Raises KeyError if its bounds are nested."""
     bounds = [
-        (found[0], operator[:3], operator.endswith("e"))
+        (operator[:3], (found[0], operator.endswith("e")))
         for (name, operator), found in positions.items()
         if name == path and operator in ("$gt", "$gte", "$lt", "$lte")
     ]
     if not bounds:
         raise KeyError(path)
-    low = next((bound for bound in bounds if bound[1] == "$gt"), None)
-    high = next((bound for bound in bounds if bound[1] == "$lt"), None)
-
-    def make(values: list[Any]) -> Range | None:
-        return range_of(
-            Bound(values[low[0]], low[2]) if low else None,
-            Bound(values[high[0]], high[2]) if high else None,
-            direction,
-        )
-
-    return make
+    low = next((bound for side, bound in bounds if side == "$gt"), None)
+    high = next((bound for side, bound in bounds if side == "$lt"), None)
+    return RangeMaker(low, high, direction)

@@ -1,0 +1,65 @@
+"""Finds, counts and claims that the core executes without the GIL (serve/query_handler.h).
+
+A Python thread executes the first call of each shape, which validates it and caches its plan. The
+core then gets a copy of that plan as a prepared statement. It returns each call that it declines to
+the Python threads, which prepare the statement again.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+
+from velocity._core.engine import Statements, query_call_parts
+from velocity._core.errors import VelocityError
+from velocity.py.api.database import VelocityDB
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.backends.embedded import embedded_backend
+from velocity.py.server.limits import query_memory
+from velocity.py.server.session import handle_of
+from velocity.py.wire.values import decode_value, decoded
+
+logger = logging.getLogger("velocity")
+
+# Decoded documents count against `query_memory` with at most this many times their stored size.
+MEMORY_FACTOR = 16
+# The names under which methods appear in the slow query log, if they differ.
+LOGGED_AS = {"find_one": "find", "find_one_and_delete": "find"}
+
+
+class PreparedQueries:
+    """The prepared statements of a served database. Thread-safe."""
+
+    def __init__(self, db: VelocityDB) -> None:
+        self._db = db
+        timeout, memory = db.config.query_timeout or math.inf, query_memory(db.config)
+        self.statements = Statements(embedded_backend(db).engine, timeout, memory // MEMORY_FACTOR)
+
+    def prepare(self, payload: bytes) -> None:
+        """Prepare the statement for a CALL that has succeeded, if it is a query. Never raises."""
+        try:
+            if query := self._query_of(payload):
+                self.statements.prepare(payload, *query)
+        except Exception:
+            logger.exception("unexpected error while preparing a client's query")
+
+    def log_slow(self, payload: bytes, seconds: float) -> None:
+        """Log a CALL that the core has executed as a slow query. Never raises."""
+        try:
+            if query := self._query_of(payload):
+                method = decoded(payload)["method"]
+                query[0]._report_slow(LOGGED_AS.get(method, method), seconds, *query[1:3])
+        except Exception:
+            logger.exception("unexpected error while logging a client's slow query")
+
+    def _query_of(self, payload: bytes) -> tuple[DirectCollection, object, object, object] | None:
+        """Return the collection, filter, sort and fields of a query on an embedded collection."""
+        parts = query_call_parts(payload)
+        if parts is None:
+            return None
+        collection, filter, sort, fields = map(decode_value, parts)
+        try:
+            handle = handle_of(self._db, *collection)
+        except VelocityError:  # it was dropped, or the database was closed
+            return None
+        return (handle, filter, sort, fields) if isinstance(handle, DirectCollection) else None
