@@ -276,4 +276,4 @@ cdef uint64_t add_saturated(uint64_t a, uint64_t b) noexcept:
     return a + b if b <= UINT64_MAX - a else UINT64_MAX
 
 
-include "bindings/query/evaluator.pxi"
+include "evaluator.pxi"
