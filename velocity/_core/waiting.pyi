@@ -1,7 +1,7 @@
 """Wait primitives for threads and tasks."""
 
 from collections import deque
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Any, Final, final
 
 def steady_clock() -> float:
@@ -51,6 +51,9 @@ class TaskWait:
 
 def wake_tasks(loop: Any, waits: list[TaskWait]) -> None:
     """End waits of one event loop, whose tasks then resume in one iteration. Thread-safe."""
+
+def resume_tasks(waits: Iterator[TaskWait]) -> None:
+    """End the waits of an iterator, and run their tasks at once. Call it in a loop's callback."""
 
 class Call:
     """A request of a thread, a task or a client to a node, and its reply.

@@ -192,12 +192,13 @@ cdef class TaskWait:
 def wake_tasks(loop, list waits not None):
     """End waits of one event loop, whose tasks then resume in one iteration. Thread-safe."""
     try:
-        loop.call_soon_threadsafe(_run_tasks, iter(waits))
+        loop.call_soon_threadsafe(resume_tasks, iter(waits))
     except RuntimeError:  # the loop is closed
         pass
 
 
-def _run_tasks(waits):
+def resume_tasks(waits):
+    """End the waits of an iterator, and run their tasks at once. Call it in a loop's callback."""
     cdef TaskWait wait
     for wait in waits:
         if wait.ended or wait.wakeup is None:  # its task was cancelled or interrupted
@@ -206,7 +207,7 @@ def _run_tasks(waits):
         try:
             wait.context.run(wait.wakeup, wait)
         except BaseException:  # such as SystemExit from a task; the loop may be run again
-            wait.loop.call_soon(_run_tasks, waits)
+            wait.loop.call_soon(resume_tasks, waits)
             raise
 
 

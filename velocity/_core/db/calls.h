@@ -50,6 +50,14 @@ VEL_INLINE bool calls_add(vel_calls *c, vel_call kind) {
     return before % CALL_SAMPLE == 0;
 #endif
 }
+/* Undo calls_add, for an attempt that is repeated as another call. */
+VEL_INLINE void calls_take_back(vel_calls *c, vel_call kind) {
+#ifdef VEL_FREE_THREADED
+    atomic_add_relaxed(&c->stripes[thread_stripe()].counts[kind], -1);
+#else
+    atomic_add_relaxed(&c->stripes[THREAD_STRIPES].counts[kind], -1);
+#endif
+}
 /* calls_add at the start of a call. Returns the start time if the call is sampled, otherwise 0. */
 VEL_INLINE int64_t calls_start(vel_calls *c, vel_call kind) {
     return vel_unlikely(c != NULL) && vel_unlikely(calls_add(c, kind)) ? clock_monotonic_ns() : 0;

@@ -14,6 +14,8 @@
 #include <mach/vm_inherit.h>
 #endif
 #ifdef __linux__
+#include <sys/syscall.h>
+#include <sys/uio.h>
 #include <sys/vfs.h>
 #endif
 
@@ -102,8 +104,28 @@ vel_status file_open_temporary(const char *path, int *fd, vel_error *error) {
     return *fd >= 0 ? VEL_OK : file_fail(error, errno, path, "create a temporary file");
 }
 
+static __thread bool reads_nowait;
+
+void file_reads_nowait(bool on) { reads_nowait = on; }
+
+/* Older C libraries have neither preadv2 nor its flag. Every failure is VEL_BUSY: EAGAIN, and
+ * EOPNOTSUPP or ENOSYS if the file system or the kernel lacks the call. Linux 5.9 and 5.10 may
+ * return 0 instead of EAGAIN. Injected faults and observers apply only to the blocking read. */
+static vel_status read_nowait(int fd, uint64_t offset, void *to, size_t size, size_t *got) {
+#if defined(SYS_preadv2) && defined(__LP64__)
+    enum { READ_NOWAIT = 8 /* RWF_NOWAIT */ };
+    struct iovec part = {to, size};
+    if (atomic_get_relaxed(&faults_armed) & (WATCHED | 1u << FAULT_READ)) return VEL_BUSY;
+    long n = syscall(SYS_preadv2, (long)fd, &part, 1L, (long)offset, 0L, (long)READ_NOWAIT);
+    *got = n > 0 ? (size_t)n : 0;
+    if (n > 0) return VEL_OK;
+#endif
+    return VEL_BUSY;
+}
+
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,
                      vel_error *error) {
+    if (reads_nowait) return read_nowait(fd, offset, to, size, got);
     file_call call;
     int e = call_begin(&call, FAULT_READ, path, NULL);
     *got = 0;

@@ -43,6 +43,9 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
                      vel_error *error);
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,
                      vel_error *error);
+/* While on, file_read in this thread reads only from the page cache. *got may then be short before
+ * the end of the file, and VEL_BUSY replaces every error. */
+void file_reads_nowait(bool on);
 vel_status file_write(int fd, const char *path, uint64_t offset, const void *from, size_t size,
                       vel_error *error);
 /* Make data and size durable (fdatasync; F_FULLFSYNC on macOS). */

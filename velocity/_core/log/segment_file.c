@@ -152,6 +152,8 @@ vel_status segment_hold(vel_segment *s, vel_error *error) {
     return VEL_OK;
 }
 
+bool segment_try_hold(vel_segment *s) { return hold_open(s); }
+
 void segment_release(vel_segment *s) { __atomic_sub_fetch(&s->holds, 1, __ATOMIC_RELEASE); }
 
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,

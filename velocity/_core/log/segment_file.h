@@ -75,6 +75,8 @@ void segment_free(vel_segment *s);
 /* Acquire a reference that keeps the file open, and `fd` and `compressed` valid, until
  * segment_release. VEL_E_IO or VEL_E_CORRUPT: the file was removed or replaced. */
 vel_status segment_hold(vel_segment *s, vel_error *error);
+/* Like segment_hold, but returns false instead of opening the file. */
+bool segment_try_hold(vel_segment *s);
 void segment_release(vel_segment *s);
 /* Like file_read, at an uncompressed offset of a segment. Corruption is VEL_E_CORRUPT. */
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,

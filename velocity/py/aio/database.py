@@ -1,8 +1,8 @@
 """The database for asyncio, with coroutine methods. The event loop never blocks on the disk.
 
-A call that cannot block, such as a read from memory, runs directly on the loop's thread, which is
-faster than a handoff. A call that may block runs on the database's own executor. wrappers.py
-describes how each kind of method is classified.
+A call that need not wait, such as a read from the cache, runs directly on the loop's thread, which
+is faster than a handoff. A client sends its calls from the loop. Other calls run on the database's
+own executor. wrappers.py describes how each kind of method is classified.
 """
 
 from __future__ import annotations
@@ -16,15 +16,18 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from velocity.py.aio.cluster import AsyncCluster
-from velocity.py.aio.multiplexed import runner_of
+from velocity.py.aio.loop_pool import LoopPools
+from velocity.py.aio.runners import collection_runner, database_runner
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
     AsyncWrapper,
+    by_name,
     claims,
     lists,
     reads,
     scans,
     streamed,
+    tries,
     waits,
     watches,
     writes,
@@ -91,17 +94,17 @@ class AsyncCollection(AsyncWrapper[Collection]):
 
     get = reads(Collection.get)
     """Return a document by its id. See `Collection.get`."""
-    get_many = waits(Collection.get_many)
+    get_many = tries(Collection.get_many)
     """Return several documents by their ids. See `Collection.get_many`."""
     insert = writes(Collection.insert)
     """Insert a new document. See `Collection.insert`."""
-    insert_many = waits(Collection.insert_many)
+    insert_many = tries(Collection.insert_many)
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = writes(Collection.add)
     """Insert a document under a generated id. See `Collection.add`."""
     put = writes(Collection.put)
     """Insert or replace a document. See `Collection.put`."""
-    put_many = waits(Collection.put_many)
+    put_many = tries(Collection.put_many)
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = writes(Collection.update)
     """Change fields of an existing document. See `Collection.update`."""
@@ -109,21 +112,21 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = writes(Collection.delete)
     """Delete a document. See `Collection.delete`."""
-    delete_many = waits(Collection.delete_many)
+    delete_many = tries(Collection.delete_many)
     """Delete several documents atomically. See `Collection.delete_many`."""
     compare_and_swap = writes(Collection.compare_and_swap)
     """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(Collection.scan)
     """Iterate over documents in id order with `async for`. See `Collection.scan`."""
-    count = waits(Collection.count)
+    count = tries(Collection.count)
     """Count the documents that match a filter. See `Collection.count`."""
-    find = waits(Collection.find)
+    find = tries(Collection.find)
     """Return the documents that match a filter. See `Collection.find`."""
-    find_one = waits(Collection.find_one)
+    find_one = tries(Collection.find_one)
     """Return the first matching document, or None. See `Collection.find_one`."""
-    find_one_and_update = claims(Collection.find_one_and_update, Collection._claim_nowait)
+    find_one_and_update = claims(Collection.find_one_and_update)
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
-    find_one_and_delete = waits(Collection.find_one_and_delete)
+    find_one_and_delete = claims(Collection.find_one_and_delete)
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = waits(Collection.distinct)
     """Return the distinct values of a field. See `Collection.distinct`."""
@@ -238,13 +241,12 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     use the database in an `async with` block.
     """
 
-    __slots__ = ("_collections",)
+    __slots__ = ("_collections", "_loops")
 
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
-        super().__init__(db, runner)
+        self._loops = LoopPools()
+        super().__init__(db, database_runner(db, runner, self._loops))
         self._collections: dict[str, AsyncCollection] = {}
-        runner.reads_may_wait = db.capabilities.reads_may_wait
-        runner.writes_may_wait = db.capabilities.writes_may_wait
         db._backend.prepare_for_tasks()
 
     async def __aenter__(self) -> AsyncVelocityDB:
@@ -292,6 +294,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         try:
             await self._runner.wait(self._sync.close)
         finally:
+            self._loops.close()
             self._runner.end()
 
     def __getitem__(self, name: str) -> AsyncCollection:
@@ -300,9 +303,15 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     def _handle(self, collection: Collection) -> AsyncCollection:
         known = self._collections.get(collection.name)
         if known is None or known._sync is not collection:
-            known = AsyncCollection(collection, runner_of(collection, self._runner))
+            runner = collection_runner(collection, self._runner, self._loops)
+            known = AsyncCollection(collection, runner)
             self._collections[collection.name] = known
         return known
+
+    def _known(self, name: Any) -> AsyncCollection | None:
+        """Return the collection that last had this name, without a lookup."""
+        collection = self._sync._handles.get(name) if isinstance(name, str) else None
+        return None if collection is None else self._handle(collection)
 
     @overload
     async def collection(self, name: str, type: None = None) -> AsyncCollection: ...
@@ -372,55 +381,55 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     metrics = reads(VelocityDB.metrics)
     """Return a collector of Prometheus metrics. See `VelocityDB.metrics`."""
 
-    get = reads(VelocityDB.get)
+    get = by_name(reads(VelocityDB.get))
     """Return a document by its id. See `Collection.get`."""
-    get_many = waits(VelocityDB.get_many)
+    get_many = by_name(waits(VelocityDB.get_many))
     """Return several documents by their ids. See `Collection.get_many`."""
-    insert = writes(VelocityDB.insert)
+    insert = by_name(writes(VelocityDB.insert))
     """Insert a new document. See `Collection.insert`."""
-    insert_many = waits(VelocityDB.insert_many)
+    insert_many = by_name(waits(VelocityDB.insert_many))
     """Insert several documents atomically. See `Collection.insert_many`."""
-    add = writes(VelocityDB.add)
+    add = by_name(writes(VelocityDB.add))
     """Insert a document under a generated id. See `Collection.add`."""
-    put = writes(VelocityDB.put)
+    put = by_name(writes(VelocityDB.put))
     """Insert or replace a document. See `Collection.put`."""
-    put_many = waits(VelocityDB.put_many)
+    put_many = by_name(waits(VelocityDB.put_many))
     """Insert or replace several documents atomically. See `Collection.put_many`."""
-    update = writes(VelocityDB.update)
+    update = by_name(writes(VelocityDB.update))
     """Change fields of an existing document. See `Collection.update`."""
-    replace = writes(VelocityDB.replace)
+    replace = by_name(writes(VelocityDB.replace))
     """Replace all fields of an existing document. See `Collection.replace`."""
-    delete = writes(VelocityDB.delete)
+    delete = by_name(writes(VelocityDB.delete))
     """Delete a document. See `Collection.delete`."""
-    delete_many = waits(VelocityDB.delete_many)
+    delete_many = by_name(waits(VelocityDB.delete_many))
     """Delete several documents atomically. See `Collection.delete_many`."""
-    compare_and_swap = writes(VelocityDB.compare_and_swap)
+    compare_and_swap = by_name(writes(VelocityDB.compare_and_swap))
     """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(VelocityDB.scan)
     """Iterate over documents in id order with `async for`. See `Collection.scan`."""
-    count = waits(VelocityDB.count)
+    count = by_name(waits(VelocityDB.count))
     """Count the documents that match a filter. See `Collection.count`."""
-    find = waits(VelocityDB.find)
+    find = by_name(waits(VelocityDB.find))
     """Return the documents that match a filter. See `Collection.find`."""
-    find_one = waits(VelocityDB.find_one)
+    find_one = by_name(waits(VelocityDB.find_one))
     """Return the first matching document, or None. See `Collection.find_one`."""
-    find_one_and_update = claims(VelocityDB.find_one_and_update, VelocityDB._claim_nowait)
+    find_one_and_update = by_name(claims(VelocityDB.find_one_and_update))
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
-    find_one_and_delete = waits(VelocityDB.find_one_and_delete)
+    find_one_and_delete = by_name(claims(VelocityDB.find_one_and_delete))
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
-    distinct = waits(VelocityDB.distinct)
+    distinct = by_name(waits(VelocityDB.distinct))
     """Return the distinct values of a field. See `Collection.distinct`."""
-    explain = waits(VelocityDB.explain)
+    explain = by_name(waits(VelocityDB.explain))
     """Run a query and report its plan. See `Collection.explain`."""
-    update_where = waits(VelocityDB.update_where)
+    update_where = by_name(waits(VelocityDB.update_where))
     """Atomically update all matching documents. See `Collection.update_where`."""
-    delete_where = waits(VelocityDB.delete_where)
+    delete_where = by_name(waits(VelocityDB.delete_where))
     """Atomically delete all matching documents. See `Collection.delete_where`."""
     query = waits(VelocityDB.query)
     """Run a query given as a `Query` object. See `VelocityDB.query`."""
     evolve = waits(VelocityDB.evolve)
     """Change the collection's schema. See `Collection.evolve`."""
-    aggregate = waits(VelocityDB.aggregate)
+    aggregate = by_name(waits(VelocityDB.aggregate))
     """Run an aggregation pipeline. See `Collection.aggregate`."""
     keys = lists(VelocityDB.keys)
     """Return a list of the ids. See `Collection.keys`."""
@@ -428,13 +437,13 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return a list of the documents. See `Collection.values`."""
     items = lists(VelocityDB.items)
     """Return a list of the `(id, document)` pairs. See `Collection.items`."""
-    pop = writes(VelocityDB.pop)
+    pop = by_name(writes(VelocityDB.pop))
     """Atomically delete a document and return it. See `Collection.pop`."""
-    popitem = waits(VelocityDB.popitem)
+    popitem = by_name(waits(VelocityDB.popitem))
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
-    setdefault = writes(VelocityDB.setdefault)
+    setdefault = by_name(writes(VelocityDB.setdefault))
     """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
-    clear = waits(VelocityDB.clear)
+    clear = by_name(waits(VelocityDB.clear))
     """Delete all documents of the collection. See `Collection.clear`."""
     watch = watches(VelocityDB.watch)
     """Open a change stream as an `AsyncWatch`. See `Collection.watch`."""
@@ -444,7 +453,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Drop an index. See `Collection.drop_index`."""
     indexes = waits(VelocityDB.indexes)
     """Return the indexes of a collection. See `VelocityDB.indexes`."""
-    search = waits(VelocityDB.search)
+    search = by_name(waits(VelocityDB.search))
     """Run a full-text search. See `Collection.search`."""
     column = waits(VelocityDB.column)
     """Return one field as a NumPy array. See `Collection.column`."""

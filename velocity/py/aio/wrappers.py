@@ -1,22 +1,29 @@
 """Wraps synchronous methods as coroutines, and decides where each call runs.
 
-`reads` use the executor if the backend's reads_may_wait is set, and `writes` if writes_may_wait is.
-`waits` always use it, because they sync or are unbounded. `claims` try a non-blocking call first.
+`reads`, `writes`, `tries` and `claims` first run on the runner's inline handle, if it has one
+(inline.py). Without one, `reads` and `writes` run directly if the backend declares that they never
+wait. `waits` have no such attempt, because they sync or are unbounded. Every other call is sent
+from the event loop if the runner can do that, and otherwise runs in a thread.
+
+A task yields to the loop only before an inline call, so a cancellation never follows its effect.
 """
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from asyncio import sleep
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from velocity._core.document import Document
+from velocity._core.engine import WouldBlock
+from velocity._core.limits import Limits
+from velocity.py.aio.arguments import are_small
+from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.watch import AsyncWatch
+from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import method_signature
 from velocity.py.embedded.watch import Watch
-from velocity.py.runtime.runner import (
-    Runner,
-)
+from velocity.py.runtime.runner import Runner
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -45,63 +52,106 @@ def _bound_method(
     return bound
 
 
-def _copy_metadata(call: Any, method: Any) -> None:
+def copy_metadata(call: Any, method: Any) -> None:
     """Give a wrapper the name, docstring and signature of the wrapped method."""
     call.__name__ = call.__qualname__ = method.__name__
     call.__doc__ = inspect.getdoc(method)
     call.__signature__ = method_signature(method, first=("self",))
 
 
-def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def _run(
+    wrapper: AsyncWrapper[Any], name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> Awaitable[Any]:
+    """Make a call that may wait."""
+    runner = wrapper._runner
+    if (sent := runner.send(wrapper._sync, name, args, kwargs)) is not None:
+        return sent
+    run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
+    return run(getattr(wrapper._sync, name), *args, **kwargs)
+
+
+def _run_claim(
+    wrapper: AsyncWrapper[Any], name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> Awaitable[Any]:
+    """Like `_run`, but await the outcome after a cancellation. That stops the search only in this
+    process: a server would need a disconnect, after which the outcome is unknown.
+    """
+    runner, sync = wrapper._runner, wrapper._sync
+    if runner.inline is None or sync._intercepts:
+        return uninterrupted_claim(_run(wrapper, name, args, kwargs))
+    limits = Limits(kwargs.pop("timeout", None))
+    claim = runner.wait(limits.run, getattr(sync, name), *args, **kwargs)
+    return uninterrupted_claim(claim, limits.cancel)
+
+
+def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitable[Any]]) -> Any:
+    """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
 
-    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if self._runner.reads_may_wait:
-            result: T = await self._runner.begin(self._sync, name, args, kwargs)
-        else:
-            result = getattr(self._sync, name)(*args, **kwargs)
-        return result
+    async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
+        runner = self._runner
+        handle = runner.inline
+        if handle is None and may_wait and not getattr(runner, may_wait):
+            handle = self._sync
+        if (
+            handle is not None
+            and (may_wait or are_small(args))
+            and (not kwargs or are_small(kwargs.values()))
+        ):
+            runner.calls_left -= 1
+            if runner.calls_left <= 0 and runner.must_yield():
+                await sleep(0)
+            try:
+                return getattr(handle, name)(*args, **kwargs)
+            except WouldBlock:
+                pass
+        return await run(self, name, args, kwargs)
 
-    _copy_metadata(call, method)
+    copy_metadata(call, method)
+    return call
+
+
+def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    call: Async[S, P, T] = _inline_first(method, "reads_may_wait", _run)
     return call
 
 
 def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    name = method.__name__
+    call: Async[S, P, T] = _inline_first(method, "writes_may_wait", _run)
+    return call
 
-    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if self._runner.writes_may_wait:
-            result: T = await self._runner.begin(self._sync, name, args, kwargs)
-        else:
-            result = getattr(self._sync, name)(*args, **kwargs)
-        return result
 
-    _copy_metadata(call, method)
+def tries(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    call: Async[S, P, T] = _inline_first(method, None, _run)
+    return call
+
+
+def claims(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    call: Async[S, P, T] = _inline_first(method, None, _run_claim)
     return call
 
 
 def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await self._runner.wait(_bound_method(self, method), *args, **kwargs)
+        result: T = await _run(self, method.__name__, args, kwargs)
+        return result
 
-    _copy_metadata(call, method)
+    copy_metadata(call, method)
     return call
 
 
-def claims(
-    method: Callable[Concatenate[S, P], Document | None],
-    nowait: Callable[..., Document | None],
-) -> Async[S, P, Document | None]:
-    """`nowait` is the non-blocking variant: it does nothing and returns None if it would block."""
+def by_name(general: Async[S, P, T]) -> Async[S, P, T]:
+    """Run a database's method on the named collection's wrapper, if that is known to be current."""
+    name = general.__name__
 
-    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> Document | None:
-        if not self._runner.writes_may_wait:
-            found = _bound_method(self, nowait)(*args, **kwargs)
-            if found is not None:
-                return found
-        return await self._runner.wait(_bound_method(self, method), *args, **kwargs)
+    async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        known = self._known(args[0]) if args else None
+        if known is None or not await known._runner.is_current():
+            return await general(self, *args, **kwargs)
+        result: T = await getattr(known, name)(*args[1:], **kwargs)
+        return result
 
-    _copy_metadata(call, method)
+    copy_metadata(call, general)
     return call
 
 
@@ -116,7 +166,7 @@ def lists(
 
         return await self._runner.wait(read)
 
-    _copy_metadata(call, method)
+    copy_metadata(call, method)
     return call
 
 
@@ -130,7 +180,7 @@ def scans(
         async for document in streamed(scan, self._runner):
             yield document
 
-    _copy_metadata(call, method)
+    copy_metadata(call, method)
     return call
 
 
@@ -152,5 +202,5 @@ def watches(
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
         return AsyncWatch(_bound_method(self, method)(*args, **kwargs), self._runner.wait)
 
-    _copy_metadata(call, method)
+    copy_metadata(call, method)
     return call

@@ -1392,11 +1392,6 @@ class Collection(MutableMapping[str, Any]):
         """Return the fields of an "edit" operation, or None if the backend cannot apply one."""
         return None
 
-    def _claim_nowait(self, *args: Any, **kwargs: Any) -> Document | None:
-        """Run find_one_and_update if it will not block an event loop. Return None if nothing was
-        done."""
-        return None
-
     def _project(self, document: Document, project: Project) -> Document:
         return part_of(document, project)
 

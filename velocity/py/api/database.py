@@ -605,7 +605,6 @@ class VelocityDB:
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
-    _claim_nowait = _by_name(Collection._claim_nowait)
 
     def compare_and_swap(
         self,

@@ -300,6 +300,9 @@ class TypedCollection(MutableMapping[str, T]):
             timeout: The time limit of this call, in seconds. None means no limit.
         """
         found = within(timeout, self.untyped.find, self._plain(filter), sort, limit, offset, fields)
+        return self._result(found)
+
+    def _result(self, found: Any) -> TypedResult[T]:
         documents = found.documents
         ids = [each.id for each in documents]
         return TypedResult([self._convert(each) for each in documents], ids, found.has_more)

@@ -200,7 +200,9 @@ class RpcCollection(CollectionHandle):
         return default if found is None else found
 
     def pop(self, id: str, default: Any = REQUIRED) -> Any:
-        document = self._backend.call("pop", self, id, None)
+        return self._popped(self._backend.call("pop", self, id, None), id, default)
+
+    def _popped(self, document: Document | None, id: str, default: Any) -> Any:
         if document is None and default is REQUIRED:
             raise self._not_found(id)
         return default if document is None else document
@@ -225,6 +227,9 @@ class RpcCollection(CollectionHandle):
         found = super().find(
             filter, sort, limit, offset, fields, consistency=consistency, timeout=timeout
         )
+        return self._with_total(found, filter)
+
+    def _with_total(self, found: QueryResult, filter: Filter) -> QueryResult:
         if found.has_more:  # `total` is counted on first use, by another call
             found = stale(found.staleness, QueryResult(found.documents, True, None, self, filter))
         return found

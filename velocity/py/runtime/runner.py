@@ -1,18 +1,33 @@
-"""Runner: the thread pool on which blocking asyncio calls run."""
+"""Runner: runs the blocking calls of asyncio tasks on a thread pool, and paces the others."""
 
 from __future__ import annotations
 
 import asyncio
 import functools
+import threading
+import time
 import weakref
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from velocity._core.engine import after_fork, detect_fork
+from velocity._core.limits import Limits
 
 T = TypeVar("T")
 THREADS_MAX = 16  # this many writers can share one fsync
+CHECK_CALLS = 16  # inline calls between two checks of a task's turn
+TURN = 0.001  # seconds for which a task may make inline calls before it yields
+
+
+class _Turn(threading.local):
+    """The task of this thread that made inline calls last, and when it must yield."""
+
+    task: Callable[[], object] = object
+    end = 0.0
+
+
+_turn = _Turn()
 
 
 class _Executor:
@@ -32,6 +47,8 @@ class Runner:
         """If `other` is given, share its executor."""
         detect_fork()
         self._executor: _Executor = other._executor if other else _Executor()
+        self.inline: Any = None  # a handle whose calls raise WouldBlock instead of waiting
+        self.calls_left = CHECK_CALLS
         self.reads_may_wait = True
         self.writes_may_wait = True
         self._ended = False  # only the event loop's thread changes it
@@ -51,11 +68,40 @@ class Runner:
             return bound()
         return await outcome
 
-    def begin(
+    async def wait_or_stop(self, call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+        """Like `wait`, but cancelling the task also stops the call."""
+        limits = Limits(kwargs.pop("timeout", None))  # includes the wait for a thread
+        try:
+            return await self.wait(limits.run, call, *args, **kwargs)
+        except asyncio.CancelledError:
+            limits.cancel()
+            raise
+
+    def must_yield(self) -> bool:
+        """Return whether the running task has used up its turn. Call it once `calls_left` is 0.
+
+        A task's first call never yields, so tasks that make one call each keep their order.
+        """
+        self.calls_left = CHECK_CALLS
+        try:
+            task, now = asyncio.current_task(), time.monotonic()
+        except RuntimeError:  # asyncio is not driving this coroutine
+            return False
+        is_same = task is _turn.task()
+        if task is None or (is_same and now < _turn.end):
+            return False
+        _turn.task, _turn.end = weakref.ref(task), now + TURN
+        return is_same
+
+    async def is_current(self) -> bool:
+        """Return True if the name of this runner's collection is known to still refer to it."""
+        return False
+
+    def send(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
-    ) -> Coroutine[Any, Any, Any]:
-        """Like `wait`, for a method called by name. A subclass may run it without a thread."""
-        return self.wait(getattr(of, name), *args, **kwargs)
+    ) -> Awaitable[Any] | None:
+        """Make a call on the event loop, in another process or node. None if it needs a thread."""
+        return None
 
     def end(self) -> None:
         detect_fork()

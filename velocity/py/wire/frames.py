@@ -29,6 +29,10 @@ FRAME_MAX = (16 << 20) + (64 << 10)  # bytes after the size field
 FRAGMENT_SIZE = 1 << 20  # maximum payload bytes in a frame that is sent
 MESSAGE_MAX = 1 << 30  # maximum bytes in a reassembled message
 BUFFER_SIZE = 64 << 10  # bytes per socket read or buffered write
+INVALID_HEADER = (
+    "protocol error: invalid frame header. Check that both sides are VelocityDB, and that both or "
+    "neither use TLS"
+)
 
 
 class FrameError(UnavailableError):
@@ -66,7 +70,9 @@ class Channel:
         self.socket = closed_on_fork(connected)
         self.encrypted = hasattr(connected, "getpeercert")
         self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
+        self._recv_now: Callable[[int], bytes] | None = getattr(connected, "recv_now", None)
         self._buffer = bytearray()  # received but not yet parsed
+        self._complete = 0  # for `receive_now`: bytes of it that are known to be complete fragments
         self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
@@ -138,6 +144,39 @@ class Channel:
             fragments.append(payload)
         return Message(request, kind, b"".join(fragments))
 
+    def receive_now(self) -> Iterator[Message]:
+        """Read from the socket once without blocking, and yield the messages that are complete.
+
+        Raises the errors of `receive`.
+        """
+        try:
+            if self._recv_now is not None:
+                received = self._recv_now(BUFFER_SIZE)
+            else:
+                received = os.read(self.socket.fileno(), BUFFER_SIZE)
+        except BlockingIOError:
+            return
+        if not received:
+            raise EOFError("connection closed by the peer")
+        buffer = self._buffer
+        buffer += received
+        while len(buffer) >= self._complete + HEADER.size:
+            size, request, kind, flags, zero = HEADER.unpack_from(buffer, self._complete)
+            end = self._complete + size + 4
+            if not HEADER_TAIL <= size <= FRAME_MAX or zero or end > 2 * MESSAGE_MAX:
+                raise FrameError(INVALID_HEADER)
+            if len(buffer) < end:
+                return
+            if flags & MORE:
+                self._complete = end
+            elif flags or self._complete:
+                self._complete = 0
+                yield self.receive()
+            else:
+                payload = bytes(buffer[HEADER.size : end])
+                del buffer[:end]
+                yield tuple.__new__(Message, (request, kind, payload))
+
     def put_back(self, buffer: bytes) -> None:
         """Buffer data that the caller has read from the socket itself, for the next `receive`."""
         self._buffer += buffer
@@ -153,10 +192,7 @@ class Channel:
             or flags & ~MORE
             or zero
         ):
-            raise FrameError(
-                "protocol error: invalid frame header. Check that both sides are VelocityDB, and "
-                "that both or neither use TLS"
-            )
+            raise FrameError(INVALID_HEADER)
         end = HEADER.size - HEADER_TAIL + size
         if len(buffer) < end:
             self._fill(end)

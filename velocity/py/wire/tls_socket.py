@@ -117,6 +117,19 @@ class TLSSocket:
         self._received = received[size:]
         return received[:size]
 
+    def recv_now(self, size: int) -> bytes:
+        """Like `recv`, but return all that is decrypted, and raise BlockingIOError instead of
+        waiting. Requires a timeout.
+        """
+        if not self._received and self._end is None:
+            if not (records := os.read(self.fileno(), size)):
+                return b""
+            self._decrypt(records)
+        received, self._received = self._received, b""
+        if received or isinstance(self._end, ssl.SSLZeroReturnError):
+            return received
+        raise self._end or BlockingIOError()
+
     def _decrypt(self, records: bytes) -> None:
         """Decrypt all complete records. A reply to a key update goes out with the next chunk."""
         parts = []

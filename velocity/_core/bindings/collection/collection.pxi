@@ -1,5 +1,10 @@
 # CollectionBase: reads and writes of documents by id. Included by engine.pyx.
 
+cdef extern from "keydir/read_nowait.h" nogil:
+    vel_status engine_read_nowait(vel_engine *e, vel_collection *c, uint64_t hash,
+                                  const uint8_t *id, size_t id_size, vel_buffer *out)
+
+
 @cython.final
 @cython.no_gc
 cdef class _Hold:
@@ -51,6 +56,26 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
     return status
 
 
+cdef bint preload_nowait(vel_engine *e, const vel_write *w) noexcept:
+    """Return whether the cold record that a write replaces was read from the page cache."""
+    cdef vel_buffer record
+    memset(&record, 0, sizeof(record))
+    cdef vel_status status = engine_read_nowait(e, w.collection, w.hash, w.id, w.id_size, &record)
+    buffer_free(&record)
+    return status == VEL_OK
+
+
+class WouldBlock(BaseException):
+    """A call of an inline handle would have had to wait, and has had no effect."""
+
+
+@cython.final
+cdef class _InlineOf:
+    """Takes the place of the name in the constructor of an inline handle."""
+
+    cdef CollectionBase collection
+
+
 @cython.no_gc_clear
 cdef class CollectionBase:
     """The hot methods of a Collection, which call the core directly."""
@@ -59,6 +84,9 @@ cdef class CollectionBase:
     # In a forked child of a sharing owner: the replacement handle, for methods bound before the
     # fork.
     cdef public object _moved
+    # In an inline handle, which raises WouldBlock instead of waiting: the ordinary handle.
+    cdef readonly CollectionBase _waiting
+    cdef object _inline_default  # its replacement for the engine's `default`
     cdef vel_engine *e
     cdef vel_collection *c
     cdef PyObject *holds[THREAD_STRIPES]  # created on first use, then constant
@@ -66,6 +94,11 @@ cdef class CollectionBase:
     def __cinit__(self, Engine engine not None, name):
         cdef vel_status status
         cdef vel_collection *c = NULL
+        if type(name) is _InlineOf:
+            self._waiting = (<_InlineOf>name).collection
+            self._engine, self.e, self.c = engine, engine.e, self._waiting.c
+            collection_hold(self.c)
+            return
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
         engine._check()
         cdef const char *bytes = encoded
@@ -169,6 +202,13 @@ cdef class CollectionBase:
             return self._check(write)
         return 0
 
+    @cython.final
+    cdef inline int _before_waiting(self) except -1:
+        """Call it before a wait for a lock or the disk, and before work without a small bound."""
+        if self._waiting is not None:
+            raise WouldBlock()
+        return 0
+
     # --- reads
 
     @cython.final
@@ -196,7 +236,7 @@ cdef class CollectionBase:
             return default
         if status == VEL_E_TOO_LARGE and size >= HELD_MIN:
             return self._read_held(id, default, hash)
-        if status == VEL_E_TOO_LARGE and size < SHARED_MIN:
+        if status == VEL_E_TOO_LARGE and (size < SHARED_MIN or self._waiting is not None):
             document = self._read_larger(bytes, id_size, hash, size, start)
             if document is not None:
                 return document
@@ -236,7 +276,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef object _read_slow(self, object id, object default, uint64_t hash):
-        """Read a large or cold record without the GIL."""
+        """Read a large or cold record without the GIL or, if inline, from the page cache."""
         cdef vel_buffer record
         cdef vel_error error
         cdef vel_status status
@@ -244,14 +284,19 @@ cdef class CollectionBase:
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         self._check()
         memset(&record, 0, sizeof(record))
-        with nogil:
-            status = engine_enter(self.e)
-            if not status:
-                status = engine_read_cold(self.e, self.c, hash, bytes, id_size, &record, &error)
-                engine_leave(self.e)
-            gil_request()
-        gil_acquired()
+        if self._waiting is not None:
+            status = engine_read_nowait(self.e, self.c, hash, bytes, id_size, &record)
+        else:
+            with nogil:
+                status = engine_enter(self.e)
+                if not status:
+                    status = engine_read_cold(self.e, self.c, hash, bytes, id_size, &record, &error)
+                    engine_leave(self.e)
+                gil_request()
+            gil_acquired()
         try:
+            if status == VEL_BUSY:
+                self._before_waiting()
             if status == VEL_NOT_FOUND:
                 if collection_dropped(self.c):
                     self._check()
@@ -347,6 +392,7 @@ cdef class CollectionBase:
             if status == VEL_BUSY and not wait:
                 return False
             if status == VEL_BUSY:
+                self._before_waiting()
                 with nogil:
                     status = engine_enter(self.e)
                     if not status:
@@ -420,6 +466,9 @@ cdef class CollectionBase:
     @cython.final
     cdef bint _is_due(self) except -1:
         """Reap, then return whether expired documents may remain."""
+        if not engine_is_due_now(self.e):
+            return False
+        self._before_waiting()
         self._engine._reap()
         return engine_is_due_now(self.e)
 
@@ -445,6 +494,7 @@ cdef class CollectionBase:
         cdef vel_error error
         cdef vel_status status
         self._check()
+        self._before_waiting()
         compiled.scan_begin(&s, self.c.names, skip, limit,
                             documents is not None or order != NULL)
         try:
@@ -479,7 +529,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline vel_status _apply_one(self, vel_write *w, int64_t now, int flags,
-                                      vel_outcome *outcome, vel_error *error) noexcept:
+                                      vel_outcome *outcome, vel_error *error) except? VEL_BUSY:
         cdef vel_status status = VEL_BUSY
         cdef vel_engine *e = self.e
         cdef bint waited = False
@@ -489,7 +539,10 @@ cdef class CollectionBase:
         engine_prefetch_record(e, w.collection, w.hash)
         if not e.options.sync_writes:
             status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
+            if status == VEL_BUSY and self._waiting is not None and preload_nowait(e, w):
+                status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
         if status == VEL_BUSY:
+            self._before_waiting()
             with nogil:
                 status = apply_waiting(e, w, 1, now, flags, outcome, error)
                 gil_request()

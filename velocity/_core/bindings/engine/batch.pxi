@@ -30,6 +30,7 @@ cdef class _Batch:
     cdef vel_buffer writes, bodies  # vel_write; bodies (`body` is an offset until commit)
     cdef list ids                   # keeps the id bytes, and any other objects, alive
     cdef uint64_t seq               # sequence number of the frame, once applied
+    cdef bint is_inline             # an operation is of an inline handle
 
     def __cinit__(self, Engine engine):
         self.engine = engine
@@ -85,6 +86,8 @@ cdef class _Batch:
         cdef const char *bytes = NULL
         if c.e != self.engine.e:
             raise SchemaError(f"collection {c.name!r} belongs to another database")
+        if c._waiting is not None:
+            self.is_inline = True
         if kind != WRITE_UNCHANGED:
             bytes = id_bytes(id, &size)
             self.ids.append(id)
@@ -204,7 +207,7 @@ cdef class _Batch:
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
                 and not e.options.sync_writes):
             status = engine_apply(e, w, count, now, APPLY_NONBLOCK | flags, outcome, error)
-        if status == VEL_BUSY:
+        if status == VEL_BUSY and not self.is_inline:
             with nogil:
                 status = apply_waiting(e, w, count, now, flags, outcome, error)
                 gil_request()
@@ -226,6 +229,8 @@ cdef class _Batch:
         if not count:
             return 0
         cdef vel_status status = self.apply(now, 0, &outcome, &error)
+        if status == VEL_BUSY:
+            raise WouldBlock()
         if e.calls != NULL:
             calls_add_write(e.calls, CALL_BATCH, now, True)
         if status == VEL_MISMATCH:

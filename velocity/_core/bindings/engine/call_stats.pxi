@@ -15,6 +15,7 @@ cdef extern from "db/calls.h" nogil:
     uint64_t calls_count(const vel_calls *c, vel_call kind)
     vel_histogram *calls_times(vel_calls *c, vel_call kind)
     bint calls_add(vel_calls *c, vel_call kind)
+    void calls_take_back(vel_calls *c, vel_call kind)
     int64_t calls_start(vel_calls *c, vel_call kind)
     void calls_end(vel_calls *c, vel_call kind, int64_t start)
     vel_call calls_kind(const vel_write *w, bint with_current)
@@ -81,7 +82,11 @@ cdef object read_waiting(CollectionBase c, object id, object default, uint64_t h
     if c.e.calls == NULL:
         return c._read_slow(id, default, hash)
     start = clock_monotonic_ns()
-    document = c._read_slow(id, default, hash)
+    try:
+        document = c._read_slow(id, default, hash)
+    except WouldBlock:
+        calls_take_back(c.e.calls, CALL_GET)
+        raise
     histogram_add(calls_times(c.e.calls, CALL_GET), clock_monotonic_ns() - start, 1)
     return document
 
@@ -101,8 +106,13 @@ def monitored_query(CollectionBase c not None, str name not None, call, query, *
     start = clock_monotonic_ns()
     try:
         return call(query, *more)
+    except WouldBlock:
+        calls_take_back(calls, kind)
+        start = 0
+        raise
     finally:
-        ns = clock_monotonic_ns() - start
-        histogram_add(calls_times(calls, kind), ns, 1)
-        if ns >= calls.slow_ns:
-            c._report_slow(name, ns / 1e9, query, *more)
+        if start:
+            ns = clock_monotonic_ns() - start
+            histogram_add(calls_times(calls, kind), ns, 1)
+            if ns >= calls.slow_ns:
+                c._report_slow(name, ns / 1e9, query, *more)

@@ -83,7 +83,8 @@ cdef inline int document_encode(CollectionBase c, object id, object fields,
     if type(fields) is Document:
         fields = document_fields(<Document>fields)
     if body_try_encode(fields, c.c.names, out) < 0:
-        return encode_foreign(c.c.names, c.c.name, c._engine.default, id, fields, out)
+        default = c._engine.default if c._waiting is None else c._inline_default
+        return encode_foreign(c.c.names, c.c.name, default, id, fields, out)
     return 0
 
 

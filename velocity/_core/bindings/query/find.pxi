@@ -15,6 +15,14 @@ cdef class QueryBase(QueryExecutor):
         # Never reassigned: on free-threaded builds, other threads may be reading them.
         self._shapes, self._selections, self._usable = {}, {}, {}
 
+    def _inline_handle(self, kind, default):
+        """Return an inline handle of class `kind`, which converts foreign values with `default`."""
+        cdef _InlineOf of = _InlineOf.__new__(_InlineOf)
+        of.collection = self
+        cdef QueryBase handle = kind.__new__(kind, self._engine, of)
+        handle._shapes, handle._inline_default = self._shapes, default
+        return handle
+
     def _shape(self, filter, sort, all=False):
         """Return the query's shape for _cache_plan, or None if its plan cannot be cached.
 
@@ -97,8 +105,12 @@ cdef class QueryBase(QueryExecutor):
         self._check_nowait(False)
         try:
             alive = cached.prepare(self, <dict>filter, 1, a)
-            if alive is not None:
+            if alive is None:
+                return True
+            if self._waiting is None:
                 self._walk(&a.q, NULL)
+            else:
+                walk_inline(self, &a.q, NULL)
             return True
         except (IndexGone, SchemaError):
             return False  # the general path reports the error
@@ -115,12 +127,15 @@ cdef class QueryBase(QueryExecutor):
                 return None
             self._check_nowait(False)
             if cached.source is None:
+                self._before_waiting()
                 rest = cached.rest_filter(self, <dict>filter, &a)
                 return self._run_scan(rest, cached.order or (), skip, limit)[0]
             rest = cached.prepare(self, <dict>filter, limit, &a)
             if rest is None:
                 return []
             a.q.entry_limit += cached.per_document * skip
+            if self._waiting is not None:
+                return run_inline(self, &a.q, cached.order, skip, limit)
             if cached.order is None:
                 return self._run_query(&a.q, None, (), 0, skip, limit)
             return self._run_query(&a.q, rest, cached.order, range_entries(&a, &exact), skip, limit)
@@ -181,6 +196,10 @@ cdef class QueryBase(QueryExecutor):
             if rest is None:
                 return 0
             entries = range_entries(&a, &exact)
+            if cached.rest and self._waiting is not None:
+                a.q.count_only = True
+                walk_inline(self, &a.q, NULL)
+                return a.q.found
             if cached.rest:
                 return self._count_query(&a.q, rest, entries)
             # The ranges cover the filter, unless documents have expired or an index has become
@@ -317,29 +336,14 @@ cdef class QueryBase(QueryExecutor):
     cdef object _claim_one(self, object filter, object sort, object update, object upsert,
                            object return_new, object ttl, object array_filters):
         if ttl is None and array_filters is None:
-            found = self._claim_cached(filter, update, sort, return_new, UINT64_MAX)
+            found = self._claim_cached(filter, update, sort, return_new)
             if found is not None:
                 return found
         return self._claim(filter, update, sort, upsert, return_new, ttl, array_filters)
 
-    def _claim_nowait(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                      fields=None, ttl=None, array_filters=None, consistency=None):
-        """Run find_one_and_update if a cached plan finds a match among its first index entries.
-        Otherwise change nothing and return None.
-        """
-        if consistency is not None:
-            self._check_level(consistency, True)
-        if ttl is not None or array_filters is not None or fields is not None:
-            return None
-        return self._claim_cached(filter, update, sort, return_new, ENTRY_LIMIT)
-
     @cython.final
-    cdef object _claim_cached(self, object filter, object update, object sort, bint return_new,
-                              uint64_t entry_limit):
-        """Claim a document under the commit lock with a cached plan, or return None to fall back.
-
-        `entry_limit` further limits the number of entries that the plan may examine.
-        """
+    cdef object _claim_cached(self, object filter, object update, object sort, bint return_new):
+        """Claim a document under the commit lock with a cached plan. None means: fall back."""
         cdef _Shape cached
         cdef bound_query a
         cdef vel_buffer body
@@ -353,7 +357,9 @@ cdef class QueryBase(QueryExecutor):
             alive = cached.prepare(self, <dict>filter, 1, &a)
             if alive is None:
                 return None
-            a.q.entry_limit = min(a.q.entry_limit, entry_limit)
+            if self._waiting is not None:
+                check_inline_filter(&a.q)
+                a.q.entry_limit = min(a.q.entry_limit, INLINE_ENTRIES)
             changes = simple_changes(update)
             if changes is not None:
                 body_encode(changes, self.c.names, &body)
@@ -398,6 +404,7 @@ cdef class QueryBase(QueryExecutor):
                 status = engine_apply_chosen(self.e, &w, query_choose, q, now,
                                              APPLY_NONBLOCK | APPLY_WANT_CURRENT, &outcome, &error)
             if status == VEL_BUSY:
+                self._before_waiting()
                 q.attached = False
                 with nogil:
                     status = claim_waiting(self.e, &w, q, now, &outcome, &error)
@@ -469,6 +476,52 @@ cdef inline object only_id(object filter):
     if type(id) is str and 0 < PyUnicode_GET_LENGTH(id) <= ID_SIZE_MAX and (<str>id).isascii():
         return id
     return None
+
+
+cdef int check_inline_filter(const vel_query *q) except -1:
+    """Raise WouldBlock if the filter runs Python code, whose time has no bound."""
+    if q.filter != NULL and q.filter.needs_python:
+        raise WouldBlock()
+    return 0
+
+
+cdef int walk_inline(QueryBase c, vel_query *q, vel_sort *order) except -1:
+    """Like `_walk`, with the GIL held. Raises WouldBlock unless the query is short and cached."""
+    cdef vel_error error
+    cdef vel_status status
+    cdef size_t sorted_size = 0
+    check_inline_filter(q)
+    q.e, q.c = c.e, c.c
+    if query_open(q):
+        raise MemoryError()
+    while not q.done:
+        if q.keys_examined > INLINE_ENTRIES or sorted_size + q.records.size > INLINE_BYTES:
+            raise WouldBlock()
+        status = query_step(q, True, &error)
+        if status == VEL_BUSY:
+            raise WouldBlock()
+        if not status and order != NULL:
+            sorted_size += q.records.size
+            status = query_sort(q, order, &error)
+        if status:
+            c._raise_query(status, &error)
+    return 0
+
+
+cdef list run_inline(QueryBase c, vel_query *q, object order, uint64_t skip, uint64_t limit):
+    """Like `_run_query`, with walk_inline. `order` is None for the order of the index."""
+    cdef vel_sort sorting
+    if order is None:
+        q.skip, q.limit = skip, limit
+        walk_inline(c, q, NULL)
+        return c._found(q)
+    c._sort_open(&sorting, add_saturated(skip, limit))
+    try:
+        sort_fields(&sorting, order)
+        walk_inline(c, q, &sorting)
+        return c._sorted(&sorting, skip, limit)
+    finally:
+        sort_close(&sorting)
 
 
 cdef vel_status claim_waiting(vel_engine *e, vel_write *w, vel_query *q, int64_t now,

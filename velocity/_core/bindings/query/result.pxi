@@ -3,6 +3,8 @@
 DEF OFFSET_MAX = 1 << 31   # larger offsets take the general path
 DEF ATTACHED_MAX = 256     # queries with a larger limit run without the GIL
 DEF ATTACHED_STEPS = 4     # slices read before the GIL is released
+DEF INLINE_ENTRIES = 512   # index entries that a query of an inline handle may examine
+DEF INLINE_BYTES = 1 << 20  # bytes of records that it may return
 DEF STEPS = 64             # slices read between checks for signals
 DEF SHAPE_RANGES = 64      # maximum ranges of a cached plan
 DEF SHAPE_SOURCES = 8      # maximum indexes of a cached plan
@@ -144,6 +146,9 @@ cdef class QueryResult:
         self.documents = documents
         self.has_more = has_more
         self._total = total
+        if (isinstance(collection, CollectionBase)
+                and (<CollectionBase>collection)._waiting is not None):  # counting may wait
+            collection = (<CollectionBase>collection)._waiting
         self._collection = collection
         self._filter = copy_filter(filter) if total is None else None
 

@@ -71,7 +71,6 @@ class EventualCollection(DirectCollection):
     __delitem__ = Collection.__delitem__
     compare_and_swap = Collection.compare_and_swap
     find_one_and_update = Collection.find_one_and_update
-    _claim_nowait = Collection._claim_nowait
 
     @property
     def _wire_number(self) -> int:

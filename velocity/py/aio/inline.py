@@ -1,0 +1,93 @@
+"""Inline handles: second handles of embedded collections, whose calls never wait.
+
+They run the ordinary methods. Where the core would wait for a lock or the disk, or the work has no
+small bound, they raise WouldBlock instead, before any effect. The call is then made in a thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any, NoReturn
+
+from velocity._core.document import Document
+from velocity._core.engine import WouldBlock
+from velocity._core.errors import DuplicateKeyError
+from velocity.py.api.backend import Backend, Op
+from velocity.py.backends.direct import DirectCollection
+from velocity.py.runtime.runner import Runner
+
+
+def _decline(*args: Any, **kwargs: Any) -> NoReturn:
+    raise WouldBlock
+
+
+class _InlineBackend:
+    """The part of a backend that an inline handle may use."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self.default = None if backend.default is None else self._convert
+
+    def _convert(self, value: Any) -> Any:
+        """The program's `default`. It must not consume an iterator that a retry would need."""
+        if isinstance(value, Iterator):
+            raise WouldBlock
+        assert self._backend.default is not None
+        return self._backend.default(value)
+
+    def apply(self, ops: Iterable[Op]) -> list[int]:
+        return self._backend.apply(ops)  # the core does not wait for an inline handle's operations
+
+    find = read = scan = validate = _decline
+
+
+class InlineCollection(DirectCollection):
+    """An inline handle. It runs a query only by id, or with a cached plan."""
+
+    __slots__ = ()
+
+    _query = _upsert_lock = _decline
+    _successor = _decline  # in a forked child
+
+    def _count(self, filter: Any) -> int:
+        count: int | None = self._count_cached(filter, True)
+        return _decline() if count is None else count
+
+    def _report_slow(self, *args: Any) -> None:
+        self._waiting._report_slow(*args)
+
+    def setdefault(self, id: str, default: Any = None) -> Document:
+        if (document := self.get(id)) is not None:
+            return document
+        try:
+            self.insert(id, {} if default is None else default)
+        except DuplicateKeyError:
+            raise WouldBlock from None
+        inserted: Document = self._waiting.setdefault(id, default)  # it is too late to decline
+        return inserted
+
+
+class InlineEventualCollection(InlineCollection):
+    """The deletions and atomic calls of an eventual collection must go through its backend."""
+
+    __slots__ = ()
+
+    compare_and_swap = delete = delete_many = pop = setdefault = _decline
+    find_one_and_delete = find_one_and_update = _decline
+
+
+class InlineRunner(Runner):
+    """The runner of an embedded collection."""
+
+    def __init__(self, runner: Runner, collection: DirectCollection) -> None:
+        super().__init__(runner)
+        is_eventual = type(collection)._intercepts is True
+        kind = InlineEventualCollection if is_eventual else InlineCollection
+        backend = _InlineBackend(collection._backend)
+        self.inline = collection._inline_handle(kind, backend.default)
+        self.inline._backend = backend
+        self._collection = collection
+        self._has_own_name = type(collection)._stale is DirectCollection._stale  # not on a node
+
+    async def is_current(self) -> bool:
+        return self._has_own_name and not self._collection._stale
