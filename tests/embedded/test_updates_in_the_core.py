@@ -88,7 +88,8 @@ def described(document):
 
 
 def random_call(rng, id, update):
-    ttl = rng.choice([None] * 8 + [3600, -1])
+    invalid = None if list(update) == ["$set"] else -1  # a merge checks the TTL before the id
+    ttl = rng.choice([None] * 8 + [3600, invalid])
     other = BatchOperation("update", "c", rng.choice(IDS), {"$inc": {"i": 1}})
     return rng.choice(
         [lambda db: db["c"].update(id, update, ttl=ttl)] * 4
@@ -191,6 +192,15 @@ def test_current_date_is_the_time_of_the_call(general):
         at = c["d"]["a"]["at"]
         assert isinstance(at, datetime) and at.tzinfo == timezone.utc and not general
         assert abs((c["d"].modified - at).total_seconds()) < 1
+
+
+def test_adding_zero_to_negative_zero_gives_zero_on_both_paths():
+    for db in (velocity.open(), oracle()):
+        with db:
+            c = db.create_collection("c")
+            c.put("d", {"a": -0.0, "b": 0})
+            c.update("d", {"$inc": {"a": 0, "b": -0.0}})
+            assert same(c["d"].to_dict(), {"a": 0.0, "b": 0.0})
 
 
 def test_foreign_values_are_converted_on_the_general_path():

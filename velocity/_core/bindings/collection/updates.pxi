@@ -1,6 +1,8 @@
 # Chooses how the core applies an update: as fields to merge, or as an edit program (value/edit.h).
 # Included by engine.pyx.
 
+from cpython.number cimport PyNumber_Add
+
 cdef extern from "write/apply.h" nogil:
     enum: WRITE_EDIT, UNMET_EDIT
 
@@ -114,5 +116,5 @@ cdef object incremented(Document document, str name, amount):
         return amount
     if type(old) is not int and type(old) is not float:
         return None
-    new = old + amount
+    new = PyNumber_Add(old, amount)  # Cython's own addition skips an int 0, and so keeps -0.0
     return new if type(new) is float or new.bit_length() < 64 else None
