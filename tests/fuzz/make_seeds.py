@@ -119,6 +119,27 @@ def seed_queries():
         corpus_file.add("query_call", name, encoded(call))
 
 
+def seed_transactions():
+    """Add calls on the collection of wire.py's `transaction`."""
+    from velocity.py.wire.values import encoded
+
+    users, fields = ["users", 1], {"n0": [1.5, {"new": "é"}], "n1": "x" * 300}
+    ops = [
+        ["unchanged", users, None, None, None, 2**60],
+        ["check", users, "a", None, None, 0],
+        ["rewrite", users, "é", fields, 0.5, None],
+        ["delete", users, "a", None, None, None],
+    ]
+    calls = {
+        "commit": {"method": "_apply", "unmet": True, "args": [ops]},
+        "validate": {"method": "_fitted", "collection": users, "args": ["put", "a", fields, 60]},
+        "count": {"method": "change_count", "collection": users, "args": []},
+        "declined": {"method": "_apply", "args": [[]]},
+    }
+    for name, call in calls.items():
+        corpus_file.add("transaction", name, encoded(call))
+
+
 def seed_readers():
     """Add seeds of two documents each. documents.h describes the encoding of paths, and each target
     describes the bytes before them."""
@@ -275,6 +296,7 @@ def main():
     encode_bodies()
     seed_edits()
     seed_queries()
+    seed_transactions()
     seed_readers()
     seed_wire()
     seed_calls()

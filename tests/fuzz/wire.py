@@ -14,6 +14,7 @@ from velocity._core.engine import (
     LastWriteWinsBatch,
     RemoteNames,
     is_query_call,
+    is_transaction_call,
 )
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
@@ -88,6 +89,18 @@ def query_call(data):
                 assert decoded(raw.channel.receive().payload).keys() & {"value", "type"}
 
 
+def transaction(data):
+    """A call that the core accepts is answered, by the core or by Python."""
+    if not is_transaction_call(data):
+        raise ValueError("the core declines the call")
+    with velocity.open() as db:
+        db.create_collection("users")
+        with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
+            raw.greet()
+            raw.send(3, CALL, data)
+            assert decoded(raw.channel.receive().payload).keys() & {"value", "type"}
+
+
 def call(data):
     """A replica stores the fields that the call's bytes are decoded to."""
     fields, members = decoded(data)["args"][1], Members(("n1",))
@@ -121,4 +134,4 @@ def write_codec(data):
         )
 
 
-TARGETS = [frames, fast_path, mailbox, query_call, call, write_codec]
+TARGETS = [frames, fast_path, mailbox, query_call, transaction, call, write_codec]

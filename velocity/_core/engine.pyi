@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import IO, Any, TypeVar, final, overload
+from typing import IO, Any, NoReturn, TypeVar, final, overload
 
 from velocity._core.document import Document
 from velocity._core.filter import Filter
@@ -613,6 +613,17 @@ def fill_documents(collection: CollectionBase) -> int: ...
 def validated_fields(
     collection: CollectionBase, id: Any, fields: Any, fill: bool
 ) -> Mapping[str, Any]: ...
+def raise_unmet(name: str, id: str | None, unmet: int) -> NoReturn:
+    """Raise the exception for an unmet precondition (write/apply.h) of a document."""
+
+class TransactionBase:
+    """The frequent methods of a Transaction on an embedded database."""
+
+def begin_transaction(
+    kind: type[T], db: object, engine: Engine | None, handles: dict[str, Any]
+) -> T | None:
+    """Return a new transaction, or None unless `engine` is open and writable in this process."""
+
 def verify_directory(path: str) -> tuple[int, list[str]]: ...
 def fault_set(
     point: str, after: int, sys_errno: int, once: bool = False, short: bool = False
@@ -879,6 +890,7 @@ class ConnectionState:
     request: int  # id of the latest request
     def next_request(self) -> int: ...
 
+def is_transaction_call(payload: bytes) -> bool: ...
 def has_input(fd: int) -> bool: ...
 def exchange(connection: Any, call: FastPathCall) -> Any: ...
 
@@ -891,7 +903,7 @@ class FastPathClient:
 
 class FastPathHandler:
     """Handles fast-path requests for an open database, raising the errors of its own methods."""
-    def __init__(self, engine: Engine) -> None: ...
+    def __init__(self, engine: Engine, transactions: bool = False) -> None: ...
     def answer(self, kind: int, payload: bytes) -> bytes: ...
 
 def is_query_call(payload: bytes) -> bool: ...

@@ -7,6 +7,7 @@
 
 #include "serve/poller.h"
 #include "serve/server.h"
+#include "serve/transaction.h"
 
 #include <sys/types.h>
 
@@ -79,7 +80,7 @@ VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
     return checked & (kind == FRAME_READ || kind == FRAME_CALL ? CHECK_READS : CHECK_WRITES);
 }
 
-/* Pass a request to handle_request or handle_query. */
+/* Pass a request to handle_request, handle_transaction or handle_query. */
 VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t checked,
                                     bool nonblock, vel_buffer *out, handler_result *result,
                                     query_timing *timing, vel_error *error) {
@@ -87,6 +88,12 @@ VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t
     if (m->kind != FRAME_CALL)
         return handle_request(s->handler, m->kind, m->payload, m->size, nonblock, out, result,
                               error);
+    transaction_request request;
+    if (transaction_request_read(m->payload, m->size, &request)) {
+        result->applied = false;
+        if (request.call == TRANSACTION_COMMIT && checked & CHECK_WRITES) return VEL_MISMATCH;
+        return handle_transaction(s->handler, &request, nonblock, out, result, error);
+    }
     int flags = (nonblock ? QUERY_NONBLOCK : 0) | (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
     return handle_query(s->statements, m->payload, m->size, flags, out, result, timing);
 }

@@ -5,7 +5,6 @@
 #include "db/catalog.h"
 #include "keydir/read.h"
 #include "serve/frame.h"
-#include "serve/transaction.h"
 #include "write/apply.h"
 
 #define STACK_ITEMS 64u             /* items that need no malloc */
@@ -276,8 +275,6 @@ vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, siz
     size_t before = out->size, reply_at;
     result->seq = 0;
     result->applied = false;
-    if (kind == FRAME_TRANSACTION)
-        return handle_transaction(a, data, size, nonblock, out, result, error);
     if (fast_path_read_head(data, size, &q.request, &result->why)) return VEL_E_INVALID;
     if (nonblock && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES)) return VEL_BUSY;
     vel_status status = fast_path_begin_reply(out, &reply_at);

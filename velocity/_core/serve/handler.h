@@ -20,6 +20,7 @@
 typedef struct {
     vel_engine *engine;
     bool read_only;                /* writes fail here, and Python raises the error */
+    bool transactions;             /* the engine is the entire database: see transaction.h */
     pthread_mutex_t lock;          /* guards the fields below; taken before commit_lock */
     vel_collection **collections;  /* referenced; sorted by id */
     uint32_t count, capacity;

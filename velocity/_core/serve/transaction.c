@@ -4,7 +4,6 @@
 #include "db/calls.h"
 #include "db/rules.h"
 #include "keydir/read.h"
-#include "serve/transaction_request.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
 #include "write/apply.h"
@@ -17,7 +16,7 @@
 
 typedef struct {
     vel_handler *a;
-    bool nonblock;
+    bool nonblock, returns_unmet;
     vel_collection *collection;  /* of the current operation */
     uint32_t entered;            /* calls of handler_enter to undo */
     vel_buffer bodies;
@@ -138,7 +137,7 @@ static vel_status apply(request_state *q, transaction_list operations, vel_write
     if (status) return status;
     status = engine_apply(e, writes, operations.left, now, 0, &outcome, q->error);
     if (status == VEL_OK) put_results(q->out, writes, operations.left);
-    else if (status == VEL_MISMATCH) put_unmet(q->out, &outcome);
+    else if (status == VEL_MISMATCH && q->returns_unmet) put_unmet(q->out, &outcome);
     else return status == VEL_E_INVALID ? DECLINED : status;
     result->seq = outcome.seq;
     if (calls) calls_add_detached(calls, CALL_BATCH, start);
@@ -147,7 +146,6 @@ static vel_status apply(request_state *q, transaction_list operations, vel_write
 
 static vel_status commit(request_state *q, transaction_list operations, handler_result *result) {
     vel_write stack[STACK_WRITES], *writes = stack;
-    if (q->a->read_only) return DECLINED;
     if (q->nonblock && operations.left > NONBLOCK_ITEMS) return VEL_BUSY;
     if (operations.left > STACK_WRITES && !(writes = malloc(operations.left * sizeof *writes)))
         return VEL_E_NOMEM;
@@ -167,16 +165,18 @@ static vel_status answer(request_state *q, transaction_request *r, handler_resul
     return VEL_OK;
 }
 
-vel_status handle_transaction(vel_handler *a, const uint8_t *data, size_t size, bool nonblock,
+vel_status handle_transaction(vel_handler *a, transaction_request *request, bool nonblock,
                               vel_buffer *out, handler_result *result, vel_error *error) {
     uint8_t stack[STACK_BYTES];
-    request_state q = {.a = a, .nonblock = nonblock, .out = out, .error = error};
-    transaction_request request;
+    request_state q = {.a = a, .nonblock = nonblock, .returns_unmet = request->returns_unmet,
+                       .out = out, .error = error};
     size_t before = out->size;
-    if (!transaction_request_read(data, size, &request)) return DECLINED;
-    if (nonblock && size > NONBLOCK_BYTES) return VEL_BUSY;
+    result->seq = 0;
+    result->applied = false;
+    if (!a->transactions || a->read_only) return DECLINED;
+    if (nonblock && request->size > NONBLOCK_BYTES) return VEL_BUSY;
     buffer_borrow(&q.bodies, stack, sizeof stack);
-    vel_status status = answer(&q, &request, result);
+    vel_status status = answer(&q, request, result);
     buffer_free(&q.bodies);
     for (; q.entered; q.entered--) handler_leave(a);
     if (status) out->size = before;

@@ -1,5 +1,5 @@
-/* transaction.h: serves FRAME_TRANSACTION (transaction_request.h) without the GIL: a transaction's
- * commit, the validation of its writes, and the change counts that guard its queries.
+/* transaction.h: executes the calls of a client's transaction without the GIL: the commit, the
+ * validation of its writes, and the change counts that guard its queries.
  *
  * Threads: as in handler.h.
  */
@@ -7,11 +7,13 @@
 #define VEL_TRANSACTION_H
 
 #include "serve/handler.h"
+#include "serve/transaction_request.h"
 
-/* The part of handle_request for this frame. The reply is encoded like a FRAME_RESULT. Returns
- * VEL_MISMATCH, with nothing done, for a request that Python must handle, such as a malformed one.
- */
-vel_status handle_transaction(vel_handler *a, const uint8_t *data, size_t size, bool nonblock,
+/* Execute a call and append the payload of its FRAME_RESULT to *out. Returns VEL_OK; VEL_BUSY as
+ * handle_request does; VEL_MISMATCH or VEL_E_* if Python must execute the call. Unless it returns
+ * VEL_OK, *out and the database are unchanged. Requires: engine_enter; the client may read all
+ * collections and, for a commit, write to them. */
+vel_status handle_transaction(vel_handler *a, transaction_request *request, bool nonblock,
                               vel_buffer *out, handler_result *result, vel_error *error);
 
 #endif

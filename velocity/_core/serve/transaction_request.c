@@ -148,9 +148,14 @@ bool transaction_request_read(const uint8_t *data, size_t size, transaction_requ
     if (!size || fields_begin(&it, data, size) || !read_field(&it, "method", &value) ||
         !read_text(value, &method))
         return false;
-    bool commits = equals(method, "_apply");
+    bool commits = equals(method, "_apply"), counts = equals(method, "change_count");
+    if (!commits && !counts && !equals(method, "_fitted")) return false;
+    out->size = size;
     if (!commits &&
         !(read_field(&it, "collection", &value) && read_collection(value, &out->operation)))
+        return false;
+    out->returns_unmet = commits && it.left == 2;
+    if (out->returns_unmet && !(read_field(&it, "unmet", &value) && *value.at == TAG_TRUE))
         return false;
     if (!read_field(&it, "args", &args) || it.left) return false;
     if (commits) {
@@ -158,12 +163,12 @@ bool transaction_request_read(const uint8_t *data, size_t size, transaction_requ
         return read_elements(args, parts, 1) && read_list(parts[0], &out->operations) &&
                out->operations.left && out->operations.left <= size / OPERATION_SIZE_MIN;
     }
-    if (equals(method, "change_count")) {
+    if (counts) {
         out->call = TRANSACTION_COUNT;
         return read_elements(args, parts, 0);
     }
     out->call = TRANSACTION_VALIDATE;
-    return equals(method, "_fitted") && read_elements(args, parts, 4) &&
+    return read_elements(args, parts, 4) &&
            read_write(parts[0], parts + 1, &out->operation.write) &&
            out->operation.write.kind == WRITE_PUT;
 }

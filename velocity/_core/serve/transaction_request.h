@@ -1,8 +1,8 @@
-/* transaction_request.h: parses the payload of FRAME_TRANSACTION, a call that a client's
- * transaction makes. It is encoded like a FRAME_CALL: see docs/internals/wire-protocol.md.
+/* transaction_request.h: parses the payload of a FRAME_CALL that a client's transaction makes. See
+ * docs/internals/wire-protocol.md.
  *
  * Only the common forms are parsed. Any other payload, valid or not, is declined, and Python then
- * handles it as a FRAME_CALL.
+ * handles it.
  *
  * Thread-safe: no state. No function reads beyond the bytes that it is given, whatever they are.
  */
@@ -30,6 +30,8 @@ typedef struct {
 
 typedef struct {
     transaction_call call;
+    size_t size;                      /* of the payload */
+    bool returns_unmet;               /* an unmet condition of the commit is a result */
     transaction_list operations;      /* TRANSACTION_COMMIT: at least one */
     transaction_operation operation;  /* otherwise; TRANSACTION_COUNT sets only its collection */
 } transaction_request;

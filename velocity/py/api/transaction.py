@@ -13,6 +13,7 @@ Only one thread at a time may use a transaction.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -518,6 +519,8 @@ class Transaction:
         """Buffer a write and return the version that the document will have."""
         version = _version(self._document(collection, id)) + 1
         handle = self._handle(collection)
+        if isinstance(ttl, timedelta):  # a server's core decodes only numbers
+            ttl = ttl.total_seconds()
         own = handle._backend.validate(
             (kind, handle, id, self._object("fields", fields), ttl, None)
         )

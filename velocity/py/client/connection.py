@@ -11,7 +11,15 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-from velocity._core.engine import ENDED, WAITING, ConnectionState, Mailbox, has_input, is_query_call
+from velocity._core.engine import (
+    ENDED,
+    WAITING,
+    ConnectionState,
+    Mailbox,
+    has_input,
+    is_query_call,
+    is_transaction_call,
+)
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
@@ -154,9 +162,10 @@ class Connection(Channel):
         return reply
 
     def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
-        """Return the mailbox if the request is a query that the server's core may execute."""
-        if kind == CALL and MAILBOX_QUERIES in self.features and is_query_call(payload):
-            return self.find_mailbox()
+        """Return the mailbox if the request is a call that the server's core may execute."""
+        if kind == CALL and MAILBOX_QUERIES in self.features:
+            if is_query_call(payload) or is_transaction_call(payload):
+                return self.find_mailbox()
         return None
 
     def _ask_mailbox(self, mailbox: Mailbox, payload: bytes) -> Message | None:

@@ -79,6 +79,22 @@ cdef vel_status draft_validate(CollectionBase c, const vel_buffer *draft, int mo
     return status
 
 
+cdef object read_document(CollectionBase c, object id):
+    """Like `c.get(id)` on a usable handle, but with one lookup for documents of some kilobytes."""
+    cdef uint8_t record[DRAFT_STACK_BYTES]
+    cdef Py_ssize_t id_size
+    cdef size_t size
+    cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+    cdef vel_status status
+    if c.e.calls != NULL:
+        return c._read(id, None)
+    status = engine_read(c.e, c.c, engine_hash(c.e, bytes, id_size), bytes, id_size, record,
+                         sizeof(record), &size)
+    if status == VEL_NOT_FOUND and not collection_dropped(c.c):
+        return None
+    return c._read(id, None) if status else document_new(c._hold(), c.c.names, record)
+
+
 cdef bint encodes(CollectionBase c, object fields, vel_buffer *out) except -1:
     """Append the body of `fields`. Return False if they are invalid or need conversion."""
     if body_try_encode(fields, c.c.names, out) < 0:
@@ -201,7 +217,7 @@ cdef class TransactionBase:
                     document = step.document
                 step = step.next
         if document is UNSEEN:
-            document = c._read(id, None)
+            document = read_document(c, id)
             self._add(None, c, name, id, document, None)
         return document
 

@@ -5,6 +5,11 @@ cdef extern from "serve/exchange.h" nogil:
                            size_t size, int ms, vel_spin *spin, uint8_t *answer, size_t capacity)
     bint socket_has_input(int fd)
 
+cdef extern from "serve/transaction_request.h" nogil:
+    ctypedef struct transaction_request:
+        pass
+    bint transaction_request_read(const uint8_t *data, size_t size, transaction_request *out)
+
 DEF WAIT_MS = 1000
 DEF FIRST_REQUEST = 3  # lower ids are reserved; see docs/internals/wire-protocol.md
 
@@ -28,6 +33,13 @@ cdef class ConnectionState:
 def has_input(int fd):
     """Return whether a socket has input, or its peer has closed it."""
     return socket_has_input(fd)
+
+
+def is_transaction_call(bytes payload not None):
+    """Return whether the payload of a CALL is that of a transaction, and fits in a mailbox."""
+    cdef transaction_request request
+    cdef size_t size = len(payload)
+    return size <= MAIL_REQUEST_MAX and transaction_request_read(payload, size, &request)
 
 
 def exchange(connection not None, FastPathCall call not None):

@@ -2,7 +2,7 @@
 
 cdef extern from "serve/handler.h" nogil:
     ctypedef struct vel_handler:
-        pass
+        c_bool transactions
     ctypedef struct handler_result:
         uint64_t seq
         vel_write failed
@@ -75,15 +75,19 @@ def read_mark(bytes data not None):
 @cython.final
 @cython.no_gc
 cdef class FastPathHandler:
-    """Handles the fast-path frames READ and APPLY for an open database. Thread-safe."""
+    """Handles the fast-path frames READ and APPLY for an open database. Thread-safe.
+
+    With `transactions`, a SocketServer also executes the calls of transactions in the core.
+    """
 
     cdef Engine engine
     cdef vel_handler a
 
-    def __cinit__(self, Engine engine not None):
+    def __cinit__(self, Engine engine not None, bint transactions=False):
         engine._check()
         self.engine = engine
         handler_open(&self.a, engine.e, engine._limits & READ_ONLY)
+        self.a.transactions = transactions
 
     def __dealloc__(self):
         if self.engine is not None:
