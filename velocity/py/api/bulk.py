@@ -29,7 +29,7 @@ def id_and_fields(id: Any, fields: Fields | None) -> tuple[str, Fields | None]:
 
 
 def id_list(ids: Iterable[str], verb: str) -> list[str]:
-    return list(each(ids, verb, "ids"))
+    return list(checked(each(ids, verb, "ids")))
 
 
 def apply_to(collection: Collection, ops: Iterable[Op]) -> list[int]:

@@ -3,15 +3,26 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import ConfigError
-from velocity._core.limits import check, is_cancelled, on_cancel, remaining
+from velocity._core.limits import check, checked, is_cancelled, on_cancel, remaining
 from velocity.py.client.connection import Connection
 from velocity.py.wire.features import LIMITS, Features
 from velocity.py.wire.frames import Message
+
+
+def with_lists(
+    args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Read the iterators among the arguments into lists, within the limits of the call."""
+
+    def listed(argument: Any) -> Any:
+        return list(checked(argument)) if isinstance(argument, Iterator) else argument
+
+    return tuple(map(listed, args)), {name: listed(each) for name, each in kwargs.items()}
 
 
 def with_timeout(

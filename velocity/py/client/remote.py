@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -19,7 +19,7 @@ from velocity._core.errors import (
     QueryTimeoutError,
 )
 from velocity._core.foreign import Default
-from velocity._core.limits import checked, remaining, timeout_error
+from velocity._core.limits import remaining, timeout_error
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -28,7 +28,7 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
 from velocity.py.client.fast_path import Documents, result_of
-from velocity.py.client.limits import with_timeout
+from velocity.py.client.limits import with_lists, with_timeout
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.rpc import RpcBackend, RpcCollection
@@ -97,8 +97,7 @@ class RemoteBackend(RpcBackend):
         """`line` holds the connection on which the server keeps a watch, backup or cursor open."""
         payload: bytes | Callable[[Features], bytes]
         if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
-            args = [_replayable(each) for each in args]
-            kwargs = {name: _replayable(each) for name, each in kwargs.items()}
+            args, kwargs = with_lists(args, kwargs)
             payload = with_timeout(partial(self.message, method, collection, args), kwargs)
         else:
             payload = self.message(method, collection, args, kwargs)
@@ -251,10 +250,6 @@ class RemoteAdmin(Admin):
 
     def cluster(self) -> Cluster:
         return Cluster(lambda *args: self._backend.call("cluster", None, *args))
-
-
-def _replayable(argument: Any) -> Any:
-    return list(checked(argument)) if isinstance(argument, Iterator) else argument
 
 
 def _server_address(text: str) -> Address:
