@@ -11,7 +11,7 @@ REQUIRED = (
     "velocity/py/cli/web/page.html",
     "velocity/py/cli/web/page.js",
 )
-EXTENSIONS = {"codec", "document", "engine", "filter", "grouping", "limits", "waiting"}
+EXTENSIONS = {"codec", "document", "engine", "filter", "limits", "waiting"}
 FORBIDDEN = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")
 
 for path in sys.argv[1:]:

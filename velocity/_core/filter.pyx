@@ -8,6 +8,7 @@ from velocity._core.core cimport (
     VEL_E_INVALID, VEL_E_NOMEM, body_decode, body_encode, buffer_free, names_free, names_new,
     pycodec_init, record_read, value_encode, vel_align8, vel_record,
 )
+from velocity._core.limits cimport check_limits, limits_attach
 
 import re
 from collections.abc import Mapping
@@ -36,6 +37,7 @@ cdef extern from "Python.h":
     Py_UCS4 PyUnicode_READ_CHAR(object text, Py_ssize_t at)
     object PyUnicode_DecodeUTF8(const char *bytes, Py_ssize_t size, const char *errors)
 
+limits_attach()
 pycodec_init(SchemaError)
 
 cdef object Pattern = re.Pattern
@@ -175,6 +177,7 @@ cdef class Filter:
         cdef size_t at = 0
         cdef vel_record r
         while at < s.unsure.size and s.count < s.limit:
+            check_limits()
             record_read(s.unsure.data + at, &r)
             if filter_decide(&self.f, r.body, r.body_size):
                 self._check(scan_match(s, s.unsure.data + at))

@@ -90,9 +90,3 @@ def checked(items: Iterable[_T]) -> Iterable[_T]:
 
 def held(items: Iterable[_T]) -> Iterable[_T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""
-
-def growing(items: Iterable[_T], structure: object) -> Iterable[_T]:
-    """Like `checked`, for items from which the caller builds a structure, such as a group table.
-
-    It counts against the budget, and is measured whenever the items have grown by half.
-    """

@@ -6,7 +6,6 @@ from cpython.object cimport PyObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.math cimport INFINITY
 
-from gc import get_referents
 from sys import getsizeof
 
 from velocity._core.errors import MemoryLimitError, QueryError, QueryTimeoutError
@@ -30,7 +29,6 @@ cdef extern from "Python.h":
 
 DEF SECONDS_MAX = 1e8   # longer timeouts are clamped
 DEF SHARED_MIN = 8      # an object with this many references is counted as shared
-DEF MEASURED_FIRST = 16  # items after which a growing structure is first measured
 DEF DEPTH_MAX = 200     # of the containers that are measured
 
 cdef struct Scope:
@@ -219,7 +217,6 @@ def unlimited():
 cdef uint64_t size_of(PyObject *value, int depth) except? 0:
     """Estimate the bytes of a value and of the objects that it does not share with many others."""
     cdef Py_ssize_t at = 0
-    cdef PyObject *name
     cdef PyObject *item
     cdef uint64_t size
     if depth > DEPTH_MAX or (depth and Py_REFCNT(value) >= SHARED_MIN):
@@ -231,20 +228,15 @@ cdef uint64_t size_of(PyObject *value, int depth) except? 0:
         return 48 + len(<object>value)
     if kind is dict:
         size = 120 + 32 * len(<dict>value)
-        while PyDict_Next(<object>value, &at, &name, &item):
-            size += size_of(name, depth + 1) + size_of(item, depth + 1)
+        while PyDict_Next(<object>value, &at, NULL, &item):
+            size += size_of(item, depth + 1)
         return size
     if kind is list or kind is tuple:
         size = 56 + 8 * len(<object>value)
         for each in <object>value:
             size += size_of(<PyObject *>each, depth + 1)
         return size
-    size = getsizeof(<object>value)
-    if kind is set or hasattr(kind, "__slots__"):  # such as the state of an accumulator
-        for each in get_referents(<object>value):
-            if not callable(each):
-                size += size_of(<PyObject *>each, depth + 1)
-    return size
+    return getsizeof(<object>value)
 
 
 @cython.final
@@ -292,17 +284,3 @@ def checked(items):
 
 def held(items):
     return checking(items, True)
-
-
-def growing(items, structure):
-    return _measuring(items, structure) if Meter().active else checking(items, False)
-
-
-def _measuring(items, structure):
-    cdef uint64_t count = 0, due = MEASURED_FIRST
-    for item in checking(items, False):
-        yield item
-        count += 1
-        if count == due:  # geometric intervals keep the total cost linear
-            check_held(size_of(<PyObject *>structure, 0))
-            due += due // 2

@@ -12,6 +12,7 @@ from velocity._core.errors import (
     DatabaseClosedError,
     NotFoundError,
 )
+from velocity._core.limits import remaining
 from velocity._core.waiting import Call, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
@@ -19,6 +20,7 @@ from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.client.fast_arguments import WRITES, method_arguments
 from velocity.py.client.fast_path import Documents
+from velocity.py.client.limits import with_lists
 from velocity.py.client.rpc import RpcBackend, RpcCollection
 from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import Node
@@ -204,6 +206,8 @@ class ReplicatedBackend(RpcBackend):
         """`session` is the calling client's session, or None for a call in this process."""
         if method.access is Access.READ:
             return self._read(method, collection, args, kwargs, session)
+        if remaining() is not None:
+            args, kwargs = with_lists(args, kwargs)
         try:
             return self.writer.write(method, collection, args, kwargs)
         finally:
