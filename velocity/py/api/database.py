@@ -24,6 +24,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.limits import within
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.batch import apply_batch
@@ -31,7 +32,7 @@ from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.memoize import memoize
-from velocity.py.api.methods import METHODS, Call, Method, intercepted
+from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
@@ -343,13 +344,14 @@ class VelocityDB:
     # --- batches and transactions ---
 
     @intercepted
-    def batch(self, operations: Iterable[BatchOperation]) -> list[int]:
+    def batch(self, operations: Iterable[BatchOperation], *, timeout: Timeout = None) -> list[int]:
         """Apply several writes atomically, in one or more collections.
 
         If an operation fails, nothing is written.
 
         Args:
             operations: The writes, in order. Each one sees the effects of the earlier ones.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             One integer per operation: the document's new version; for a delete, 1 if the document
@@ -387,6 +389,8 @@ class VelocityDB:
         compare: Iterable[Compare | Mapping[str, Any]] = (),
         then: Iterable[BatchOperation] = (),
         otherwise: Iterable[BatchOperation] = (),
+        *,
+        timeout: Timeout = None,
     ) -> TransactResult:
         """Atomically evaluate conditions and apply one of two lists of operations.
 
@@ -396,6 +400,7 @@ class VelocityDB:
             compare: The conditions, as `Compare` objects or dicts with the same keys.
             then: The operations to apply if all conditions hold.
             otherwise: The operations to apply if any condition fails.
+            timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
             Whether the conditions held, and the result of each operation that was applied.
@@ -406,17 +411,22 @@ class VelocityDB:
         self._check_open()
         return transact(self, compare, then, otherwise)
 
-    def query(self, query: Query, *, consistency: Consistency | str | None = None) -> QueryResult:
+    def query(
+        self, query: Query, *, consistency: Consistency | str | None = None, timeout: Timeout = None
+    ) -> QueryResult:
         """Run `Collection.find` with the arguments in a `Query` object.
 
         Args:
             query: The name of the collection and the arguments of `find`.
             consistency: The consistency level of this read: the collection's (the default) or a
                 weaker one.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
         if not isinstance(query, Query):
             raise QueryError(f"query must be a Query, got {type(query).__name__}")
-        return self.collection(query.collection).find(
+        return within(
+            timeout,
+            self.collection(query.collection).find,
             query.filter,
             query.sort,
             query.limit,

@@ -1,0 +1,177 @@
+"""A server's limits on queries: the default timeout, the memory budget, and stopping them."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+
+import velocity
+from support.serving import Raw
+from support.slow_queries import ENDLESS_FILTER, ENDLESS_PIPELINE, is_evaluating
+from support.waiting import DEADLINE, eventually
+from velocity import ConfigError, MemoryLimitError, QueryTimeoutError
+from velocity.py.client.fast_path import result_of
+from velocity.py.server import limits, welcome
+from velocity.py.server.sockets import Listener
+from velocity.py.server.threads import ThreadServer
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.frames import CALL, ERROR
+from velocity.py.wire.handshake import STOP_NOTICE
+from velocity.py.wire.values import encoded
+
+pytestmark = pytest.mark.unsampled
+
+BUDGET, COUNT = 100_000, 3000
+either_server = pytest.mark.parametrize("threads", [False, True], ids=["core", "threads"])
+
+
+@contextlib.contextmanager
+def serving(threads=False, count=3, **settings):
+    """Yield the address of a server, its collection and the server."""
+    with velocity.open(**settings) as db:
+        items = db.create_collection("items")
+        items.put_many((f"{n:05}", {"n": n, "text": f"{n:050}"}) for n in range(count))
+        if threads:
+            listener = Listener(address_of("127.0.0.1:0"))
+            server, address = ThreadServer(db, listener.socket), listener.text
+        else:
+            server = velocity.serve(db, "127.0.0.1:0")
+            [address] = server.addresses
+        with contextlib.closing(server):
+            yield address, items, server
+
+
+def begin_endless(address, items):
+    """Return a connection whose call is running."""
+    raw = Raw(address)
+    raw.greet()
+    call = {"method": "aggregate", "collection": ["items", items._number]}
+    raw.send(1, CALL, encoded({**call, "args": [[*ENDLESS_PIPELINE, {"$out": "new"}]]}))
+    eventually(is_evaluating)
+    return raw
+
+
+@either_server
+def test_a_disconnect_stops_the_query(threads):
+    with serving(threads) as (address, items, _):
+        begin_endless(address, items).socket.close()
+        eventually(lambda: not is_evaluating())
+        assert items._backend.list_collections() == ["items"]
+
+
+@either_server
+def test_closing_the_server_stops_the_query_and_lets_the_client_resend_it(threads, monkeypatch):
+    monkeypatch.setattr(limits, "GRACE", 0)
+    with serving(threads) as (address, items, server), begin_endless(address, items) as raw:
+        server.close()
+        eventually(lambda: not is_evaluating())
+        assert raw.channel.receive()[1:] == (ERROR, STOP_NOTICE)
+
+
+@either_server
+def test_the_default_timeout_applies_unless_a_call_has_its_own(threads):
+    with serving(threads, query_timeout=1e-9) as (address, items, _):
+        with velocity.connect(address, timeout=DEADLINE) as db:
+            remote = db["items"]
+            for call in (remote.count, remote.find, remote.delete_where):
+                with pytest.raises(QueryTimeoutError, match="the server's query_timeout"):
+                    call(ENDLESS_FILTER)
+            assert remote.count({"n": 1}, timeout=DEADLINE) == 1
+            assert remote.count({"n": 1}, timeout=float("inf")) == 1
+            assert remote.put_many([("new", {"n": 9})], consistency="local") == 1
+            assert db.config.query_timeout == 1e-9
+        assert items.count({"n": {"$gte": 0}}) == 4  # the owner's calls have no default
+
+
+def test_the_earliest_clients_get_no_new_settings():
+    with serving(query_timeout=1, query_memory="1GiB") as (address, _, _), Raw(address) as raw:
+        raw.greet()
+        raw.send(1, CALL, encoded({"method": "_config"}))
+        settings = result_of(raw.channel.receive())
+        assert "storage_mode" in settings
+        assert not settings.keys() & {"query_timeout", "query_memory"}
+
+
+def test_an_earlier_server_gets_no_timeout(monkeypatch):
+    monkeypatch.setattr(welcome, "OFFERED", ())
+    with serving() as (address, _, _), velocity.connect(address, timeout=DEADLINE) as db:
+        with pytest.raises(ConfigError, match="does not support the timeout argument"):
+            db["items"].count({"n": 1}, timeout=DEADLINE)
+        assert db["items"].count({"n": 1}) == 1
+        assert db.config.query_timeout is None
+
+
+@pytest.fixture(scope="module")
+def budgeted():
+    with serving(count=COUNT, query_memory=BUDGET) as (address, items, _):
+        items.create_index("n")
+        with velocity.connect(address, timeout=DEADLINE) as db:
+            yield db["items"], items
+
+
+def in_python(*stages):
+    """Return a pipeline whose stages follow one that is never pushed down."""
+    return [{"$redact": "$$KEEP"}, *stages]
+
+
+COUNTED = {"$count": "n"}
+PUSHED = {"$group": {"_id": None, "all": {"$push": "$text"}}}
+JOINED = {"$lookup": {"from": "items", "localField": "text", "foreignField": "text", "as": "same"}}
+LARGE = {
+    "scan": ("find", {}),
+    "index": ("find", {"n": {"$gte": 0}}, "n"),
+    "ids": ("find", {"_id": {"$gte": "0"}}),
+    "sort": ("find", {}, "text", 1, COUNT - 1),
+    "distinct": ("distinct", "text"),
+    "update": ("update_where", {}, {"$set": {"other": 1}}),
+    "result": ("aggregate", []),
+    "computed": ("aggregate", [{"$set": {"m": {"$add": ["$n", 1]}}}]),
+    "$sort": ("aggregate", [{"$set": {"m": 1}}, {"$sort": {"text": 1}}, COUNTED]),
+    "$group": ("aggregate", [{"$group": {"_id": "$text"}}, COUNTED]),
+    "$push": ("aggregate", [PUSHED, COUNTED]),
+    "$lookup": ("aggregate", [JOINED, COUNTED]),
+    "$facet": ("aggregate", [{"$facet": {"all": [COUNTED]}}]),
+    "$range": ("aggregate", [{"$limit": 1}, {"$set": {"m": {"$size": {"$range": [0, 10**6]}}}}]),
+    "python $sort": ("aggregate", in_python({"$sort": {"text": 1}}, COUNTED)),
+    "python $group": ("aggregate", in_python({"$group": {"_id": "$text"}}, COUNTED)),
+    "python $push": ("aggregate", in_python(PUSHED, COUNTED)),
+    "python $lookup": ("aggregate", in_python(JOINED, COUNTED)),
+}
+SMALL = {
+    "count": ("count", {"text": {"$gt": ""}}),
+    "top": ("find", {}, "text", 10),
+    "index": ("find", {}, "n", 1, COUNT - 1),
+    "$group": ("aggregate", [{"$group": {"_id": {"$mod": ["$n", 3]}, "n": {"$max": "$text"}}}]),
+    "python top": ("aggregate", in_python({"$sort": {"text": -1}}, {"$limit": 3})),
+    "python $group": ("aggregate", in_python({"$group": {"_id": 0, "n": {"$max": "$text"}}})),
+    "python $addToSet": ("aggregate", in_python({"$group": {"_id": 0, "n": {"$addToSet": "x"}}})),
+}
+
+
+@pytest.mark.parametrize("case", LARGE)
+def test_a_query_beyond_the_budget_is_rejected(budgeted, case):
+    (remote, items), (name, *args) = budgeted, LARGE[case]
+    before = items.change_count
+    with pytest.raises(MemoryLimitError, match=r"query_memory \(100,000 bytes\).*index.*cursor"):
+        getattr(remote, name)(*args)
+    assert items.change_count == before
+
+
+@pytest.mark.parametrize("case", SMALL)
+def test_a_small_answer_from_many_documents_fits_the_budget(budgeted, case):
+    name, *args = SMALL[case]
+    served, own = (getattr(each, name)(*args) for each in budgeted)
+    assert served == own if name == "count" else sorted(map(repr, served)) == sorted(map(repr, own))
+
+
+def test_the_owner_has_no_budget_and_the_default_exceeds_the_largest_reply(budgeted):
+    assert len(budgeted[1].find()) == COUNT
+    assert limits.query_memory(velocity.Config()) >= 4 << 30
+
+
+@pytest.mark.parametrize("setting", ["query_timeout", "query_memory"])
+@pytest.mark.parametrize("value", [0, -1, "much", True])
+def test_invalid_settings_are_rejected(setting, value):
+    with pytest.raises(ConfigError, match=f"{setting} must be a positive"):
+        velocity.Config(**{setting: value})
