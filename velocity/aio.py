@@ -1,5 +1,6 @@
 """The asyncio API. `await velocity.aio.open(...)` returns a database with coroutine methods."""
 
+from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.database import (
     AsyncCollection,
     AsyncTransaction,
@@ -13,6 +14,7 @@ from velocity.py.aio.watch import AsyncWatch
 
 __all__ = [
     "AsyncCollection",
+    "AsyncCursor",
     "AsyncTransaction",
     "AsyncTypedCollection",
     "AsyncVelocityDB",

@@ -392,8 +392,35 @@ class QueryExecutor(ColumnsBase):
         Return None if documents may have expired, or an index's multikey state has changed.
         """
     def _matches(self, document: Document, filter: Filter) -> bool: ...
-    def _sort_documents(self, documents: list[Document], order: Any) -> list[Document]: ...
     def _with_fields(self, document: Document, fields: Mapping[str, Any]) -> Document: ...
+
+class IndexWalk:
+    """Reads the matches of a plan that uses indexes, each at most once."""
+    def __init__(self, collection: QueryExecutor, plan: Any, filter: Filter | None) -> None: ...
+    def step(self) -> list[Document] | None:
+        """Return the matches among the next entries, or None at the end. Raises IndexGone."""
+    def has_visited(self, document: Document) -> bool: ...
+
+class TableWalk:
+    """Reads the matches in a full collection scan as headers: documents without their fields."""
+    def __init__(self, collection: QueryExecutor, filter: Filter) -> None: ...
+    def step(self) -> list[Document] | None: ...
+
+class Sorter:
+    """Sorts stored documents, and keeps the first `wanted` (None: all), or only their headers."""
+    def __init__(
+        self, collection: QueryExecutor, order: Any, wanted: int | None, headers: bool
+    ) -> None: ...
+    def sort(self, documents: Iterable[Document]) -> None: ...
+    def take(self, count: int) -> list[Document]: ...
+
+def reread(
+    collection: CollectionBase, headers: list[Document], start: int, size: int
+) -> tuple[list[Document | None], int]:
+    """Read the documents of `size` headers from index `start`. Return them and the next size."""
+
+def selector(collection: QueryBase, fields: Any) -> Callable[[Document], Document] | None:
+    """Return a function that projects a stored document, or None if that requires Python."""
 
 class QueryBase(QueryExecutor):
     """Adds the query entry points on which py/embedded/queries.py builds.

@@ -49,7 +49,9 @@ def test_asyncio_has_each_method(kind, mirror):
     for name in sorted(methods(kind) - {"memoize", "transaction"}):
         method = getattr(mirror, name)
         is_async = inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method)
-        assert is_async or name == "watch", name  # watch returns an asynchronous iterator
+        assert is_async or name in ("watch", "cursor", "aggregate_cursor"), (
+            name
+        )  # watch returns an asynchronous iterator
         own = list(method_signature(getattr(kind, name), first=("self",)).parameters)
         assert parameters(method) == own, name
         assert method.__name__ == name

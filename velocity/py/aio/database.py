@@ -23,6 +23,7 @@ from velocity.py.aio.wrappers import (
     AsyncWrapper,
     by_name,
     claims,
+    cursors,
     lists,
     reads,
     scans,
@@ -140,6 +141,10 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Change the collection's schema. See `Collection.evolve`."""
     aggregate = waits(Collection.aggregate)
     """Run an aggregation pipeline. See `Collection.aggregate`."""
+    cursor = cursors(Collection.cursor)
+    """Iterate over the matches of a filter with `async for`. See `Collection.cursor`."""
+    aggregate_cursor = cursors(Collection.aggregate_cursor)
+    """Iterate over a pipeline's results with `async for`. See `Collection.aggregate_cursor`."""
     keys = lists(Collection.keys)
     """Return a list of the ids. See `Collection.keys`."""
     values = lists(Collection.values)
@@ -431,6 +436,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Change the collection's schema. See `Collection.evolve`."""
     aggregate = by_name(waits(VelocityDB.aggregate))
     """Run an aggregation pipeline. See `Collection.aggregate`."""
+    cursor = cursors(VelocityDB.cursor)
+    """Iterate over the matches of a filter with `async for`. See `Collection.cursor`."""
+    aggregate_cursor = cursors(VelocityDB.aggregate_cursor)
+    """Iterate over a pipeline's results with `async for`. See `Collection.aggregate_cursor`."""
     keys = lists(VelocityDB.keys)
     """Return a list of the ids. See `Collection.keys`."""
     values = lists(VelocityDB.values)

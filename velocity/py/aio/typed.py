@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar
 
 from velocity.py.aio.arguments import ITEMS_MAX
-from velocity.py.aio.wrappers import Async, AsyncWrapper, copy_metadata, scans, streamed
+from velocity.py.aio.wrappers import Async, AsyncWrapper, copy_metadata, cursors, scans, streamed
 from velocity.py.api.methods import METHODS
 from velocity.py.api.typed import TypedCollection
 from velocity.py.runtime.runner import Runner
@@ -121,6 +121,8 @@ class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
     """Iterate over documents in id order with `async for`. See `TypedCollection.scan`."""
     find = _forwards(TypedCollection[T].find, TypedCollection._result)
     """Return the documents that match a filter. See `TypedCollection.find`."""
+    cursor = cursors(TypedCollection[T].cursor)
+    """Iterate over the matches of a filter with `async for`. See `TypedCollection.cursor`."""
     find_one = _forwards(TypedCollection[T].find_one, TypedCollection._convert_optional)
     """Return the first matching document, or None. See `TypedCollection.find_one`."""
     find_one_and_update = _forwards(

@@ -19,7 +19,9 @@ from velocity._core.engine import WouldBlock
 from velocity._core.limits import Limits
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
+from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.watch import AsyncWatch
+from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import method_signature
 from velocity.py.embedded.watch import Watch
@@ -192,6 +194,18 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
             if (item := scan.next_nowait()) is None:
                 break
             yield item
+
+
+def cursors(
+    method: Callable[Concatenate[S, P], Cursor[T]],
+) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncCursor[T]]:
+    """Wrap a cursor as an asynchronous iterator."""
+
+    def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
+        return AsyncCursor(lambda: _bound_method(self, method)(*args, **kwargs), self._runner)
+
+    copy_metadata(call, method)
+    return call
 
 
 def watches(

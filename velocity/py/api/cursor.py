@@ -192,13 +192,13 @@ def _found(
 
 
 def _output(collection: Collection, pipeline: Any) -> Generator[Any, None, None]:
-    from velocity.py.api.aggregation import aggregate  # slow to import
+    from velocity.py.api.aggregation import stream  # slow to import
 
     pipeline = copied(plain(pipeline, collection._backend.default))
     for stage in pipeline if isinstance(pipeline, list) else ():
         if isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage):
             raise QueryError("the pipeline of a cursor cannot have $out or $merge. Use aggregate()")
-    yield from aggregate(collection, pipeline)
+    yield from stream(collection, pipeline)
 
 
 def _bytes_of(value: Any) -> int:

@@ -585,6 +585,10 @@ class VelocityDB:
     """Change the collection's schema. See `Collection.evolve`."""
     aggregate = _by_name(Collection.aggregate)
     """Run an aggregation pipeline. See `Collection.aggregate`."""
+    cursor = _by_name(Collection.cursor)
+    """Iterate over the documents that match a filter. See `Collection.cursor`."""
+    aggregate_cursor = _by_name(Collection.aggregate_cursor)
+    """Iterate over the results of a pipeline. See `Collection.aggregate_cursor`."""
     keys = _by_name(Collection.keys)
     """Return a view of the ids. See `Collection.keys`."""
     values = _by_name(Collection.values)
