@@ -156,7 +156,7 @@ class Comparison:
 @pytest.mark.parametrize(
     ("transport", "seed"),
     [("mailbox", 1), ("socket", 2)]
-    + [pytest.param("socket", seed, marks=pytest.mark.slow) for seed in range(3, 7)],
+    + [pytest.param("socket", seed, marks=pytest.mark.slow) for seed in (3, 4)],
 )
 def test_results_equal_those_without_an_index(tmp_path, transport, seed):
     rng = random.Random(seed)

@@ -20,8 +20,10 @@ def send(child, line):
     child.stdin.flush()
 
 
-def work_on(jobs):
+def work_on(db):
     """Make each kind of call, which takes three jobs from the queue."""
+    db["jobs"]._lease_end = 0.0  # the next lookup asks the server whether the name has changed
+    jobs = db["jobs"]
     waiting = jobs.count(QUEUE)
     first = 100 - waiting
     later = {**QUEUE, "priority": {"$gt": first}, "by": None}
@@ -44,13 +46,12 @@ def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, monkeypatch, s
             velocity.open(tmp_path, share=True, **settings) as shared,
             velocity.connect(address, timeout=DEADLINE) as served,
         ):
-            handles = [shared["jobs"], served["jobs"]]
-            for jobs in handles:  # each server has its own statements
-                work_on(jobs)
+            for db in (shared, served):  # each server has its own statements
+                work_on(db)
             send(owner, "")
             assert owner.stdout.readline() == "holding\n"
-            for jobs in handles * 10:
-                work_on(jobs)
+            for db in (shared, served) * 10:
+                work_on(db)
             owner.stdin.close()
     assert owner.returncode == 0
 
@@ -79,7 +80,7 @@ def test_each_job_is_claimed_once_when_owners_are_killed(tmp_path, sync):
                 claimed += [
                     (each.stdout.readline().strip(), name) for name, each in workers.items()
                 ]
-            owner.wait()
+            owner.wait(DEADLINE)
             # Only a worker that has made a call since the kill is certain to have a new owner.
             for name, worker in workers.items():
                 send(worker, 1)

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import velocity
 from support.access import GRANTS, ROLES
 from support.prepared_queries import QUEUE, fill_queue, serving
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually, run_async
 from velocity import (
     ConsistencyError,
     NotFoundError,
@@ -18,6 +20,7 @@ from velocity import (
     QueryTimeoutError,
     SchemaError,
     UniqueError,
+    aio,
 )
 from velocity.py.server import serving as server_module
 
@@ -261,3 +264,31 @@ def test_a_client_sends_no_call_to_the_mailbox_of_an_earlier_release(tmp_path, m
         fill_queue(db, 50)
         assert served.client["jobs"].count(QUEUE) == 50
         assert [each.mailbox for each in served.client._backend.pool._idle] == [None]
+
+
+def test_threads_claim_each_job_once_while_indexes_change(address):
+    def claim_all():
+        jobs = served.client["jobs"]
+        return ids(iter(lambda: jobs.find_one_and_update(QUEUE, RUNNING, "priority"), None))
+
+    with velocity.open() as db, serving(db, address) as served, ThreadPoolExecutor() as threads:
+        local = fill_queue(db, 600)
+        served.client["jobs"].find_one_and_update({"state": "no"}, RUNNING, "priority")
+        served.in_core(served.client["jobs"].find_one_and_update, QUEUE, {"by": 1}, "priority")
+        workers = [threads.submit(claim_all) for _ in range(3)]
+        for _ in range(10):
+            local.drop_index(local.create_index("priority", where=QUEUE))
+        claimed = [id for each in workers for id in each.result(DEADLINE)]
+    assert sorted(claimed, key=int) == [str(n) for n in range(600)]
+
+
+def test_the_core_executes_the_calls_of_an_asyncio_client(served):
+    async def claim_five():
+        async with aio.connect(*served.server.addresses, timeout=DEADLINE) as db:
+            jobs = await db.collection("jobs")
+            claims = (jobs.find_one_and_update(QUEUE, RUNNING, "priority") for _ in range(5))
+            return await asyncio.gather(*claims)
+
+    served.client["jobs"].find_one_and_update(QUEUE, RUNNING, "priority")
+    assert sorted(ids(run_async(claim_five()))) == list("12345")
+    assert served.server._queries.statements.executed == 5

@@ -90,10 +90,18 @@ class Documents(FastPathClient):
         name = self._collection.name
         if self._multiplexed:
             return int(result_of(self.backend.multiplexer.exchange(_lookup(name), True)))
-        if self.server_names is None:
+        if self.server_names is None and not self._has_fast_path():
             return int(self.backend.call("collection", None, name))
         self.ask("get_many", ([],), {})
         return self._collection._number
+
+    def _has_fast_path(self) -> bool:
+        """Whether an idle connection shows that the server has a fast path."""
+        pool = self.backend.pool
+        if (connection := pool.take_idle()) is None:
+            return False
+        pool.keep(connection)
+        return not connection.calls_only
 
     def _use_named_calls(self, connection: Connection) -> None:
         """Record that the server is a cluster node."""
