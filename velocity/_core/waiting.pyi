@@ -55,6 +55,30 @@ def wake_tasks(loop: Any, waits: list[TaskWait]) -> None:
 def resume_tasks(waits: Iterator[TaskWait]) -> None:
     """End the waits of an iterator, and run their tasks at once. Call it in a loop's callback."""
 
+@final
+class LoopRequest:
+    """A task's request to a server. Once `waiter` has ended, it has a reply unless it was lost."""
+
+    id: Final[int]
+    end: Final[int]  # the offset after its last byte, in all that the connection sends
+    waiter: Final[TaskWait]
+    kind: int  # of the reply
+    reply: bytes | None  # its payload
+    sent: bool  # if it was lost: whether the server may have executed it
+
+class LoopRequests:
+    """The requests of an event loop on one connection. A subclass does the I/O."""
+
+    loop: Final[Any]
+    in_flight: dict[int, LoopRequest]
+    _unsent: list[bytes]
+    _queued: Final[int]
+    _flush_due: bool
+    def __init__(self, loop: Any, next_id: Callable[[], int]) -> None: ...
+    def begin(self, kind: int, payload: bytes) -> LoopRequest:
+        """Send a request that fits in one frame. The caller must await its `waiter` next."""
+    def _take_results(self, received: bytes, answered: list[TaskWait]) -> bytes: ...
+
 class Call:
     """A request of a thread, a task or a client to a node, and its reply.
 

@@ -5,9 +5,11 @@ costs microseconds.
 """
 
 cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.exc cimport PyErr_CheckSignals
 from libc.math cimport INFINITY
-from libc.stdint cimport int64_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.string cimport memcpy
 
 from collections import deque
 
@@ -23,10 +25,14 @@ cdef extern from "pythread.h" nogil:
 cdef extern from "base/base.h" nogil:
     int64_t clock_monotonic_ns()
     int64_t clock_steady_ns()
+    uint32_t load_u32(const uint8_t *at)
+    void store_u32(uint8_t *at, uint32_t value)
     enum:
         __ATOMIC_SEQ_CST
     int __atomic_exchange_n(int *origin, int value, int order)
 
+DEF FRAME_HEAD = 12  # bytes; wire/frames.py has the layout
+DEF FRAME_ERROR = 3
 DEF SECONDS_MAX = 1e8  # longer timeouts are infinite
 
 
@@ -209,6 +215,79 @@ def resume_tasks(waits):
         except BaseException:  # such as SystemExit from a task; the loop may be run again
             wait.loop.call_soon(resume_tasks, waits)
             raise
+
+
+@cython.final
+cdef class LoopRequest:
+    """A task's request to a server. Once `waiter` has ended, it has a reply unless it was lost."""
+
+    cdef readonly uint32_t id
+    cdef readonly int64_t end  # the offset after its last byte, in all that the connection sends
+    cdef readonly TaskWait waiter
+    cdef public int kind       # of the reply
+    cdef public bytes reply    # its payload, or None
+    cdef public bint sent      # if it was lost: whether the server may have executed it
+
+
+cdef class LoopRequests:
+    """The requests of an event loop on one connection. A subclass does the I/O."""
+
+    cdef readonly object loop
+    cdef public dict in_flight  # by id
+    cdef public list _unsent    # frames
+    cdef readonly int64_t _queued  # bytes of all requests so far
+    cdef public bint _flush_due
+    cdef object next_id
+
+    def __init__(self, loop, next_id):
+        self.loop, self.next_id, self.in_flight, self._unsent = loop, next_id, {}, []
+
+    def begin(self, uint8_t kind, bytes payload not None):
+        """Send a request that fits in one frame. The caller must await its `waiter` next.
+
+        While others are in flight, the requests of one iteration of the loop share a write.
+        """
+        cdef LoopRequest request = LoopRequest.__new__(LoopRequest)
+        cdef Py_ssize_t size = len(payload)
+        cdef bytes frame = PyBytes_FromStringAndSize(NULL, FRAME_HEAD + size)
+        cdef uint8_t *at = <uint8_t *>PyBytes_AS_STRING(frame)
+        request.id, request.waiter = self.next_id(), TaskWait.__new__(TaskWait, self.loop)
+        store_u32(at, <uint32_t>(FRAME_HEAD - 4 + size))
+        store_u32(at + 4, request.id)
+        store_u32(at + 8, kind)
+        memcpy(at + FRAME_HEAD, PyBytes_AS_STRING(payload), size)
+        self._unsent.append(frame)
+        self._queued += FRAME_HEAD + size
+        request.end = self._queued
+        self.in_flight[request.id] = request
+        if len(self.in_flight) == 1:
+            self._send_first()
+        elif not self._flush_due:
+            self._flush_due = True
+            self.loop.call_soon(self._flush)
+        return request
+
+    def _take_results(self, bytes received not None, list answered not None):
+        """Set the replies at the start of `received` that are one complete frame and no error, and
+        add their waits to `answered`. Return the remaining bytes.
+        """
+        cdef const uint8_t *at = <const uint8_t *>PyBytes_AS_STRING(received)
+        cdef int64_t size, left = len(received)
+        cdef uint32_t kind
+        cdef LoopRequest request
+        while left >= FRAME_HEAD:
+            size, kind = <int64_t>load_u32(at) + 4, load_u32(at + 8)  # above 255: with flags
+            if not FRAME_HEAD <= size <= left or kind > 255 or kind == FRAME_ERROR:
+                break
+            request = self.in_flight.pop(load_u32(at + 4), None)
+            if request is None:
+                break
+            answered.append(request.waiter)
+            request.reply = (<const char *>at)[FRAME_HEAD:size]
+            request.kind = kind
+            at += size
+            left -= size
+        return (<const char *>at)[:left]
 
 
 cdef class Call:

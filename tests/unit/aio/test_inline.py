@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
+import errno
 import itertools
+import os
 
 import pytest
 
 import velocity
 import velocity.aio
 from support.cluster.clusters import blocked_syncs
+from support.faults import fault
 from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, uses_thread, without_thread
 from support.waiting import attempts, run_async, wait_until_set
@@ -255,3 +259,35 @@ def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
         assert limit.expired() and job.id == "j0"
 
     run(test, sync_writes=True)
+
+
+def reads_page_cache(path):
+    """Whether the file system supports reads that do not wait."""
+    path.write_bytes(b"x")
+    with path.open("rb") as file, contextlib.suppress(AttributeError, OSError):
+        return os.preadv(file.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT) == 1
+    return False
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+def test_a_cold_document_is_read_from_the_page_cache(run, tmp_path, compacted):
+    async def test(db, jobs):
+        documents = {f"c{n}": {"n": n, "text": "x" * 2000} for n in range(1500)}
+        await jobs.put_many(documents.items())
+        if compacted:
+            await db.compact()
+        ids, misses = iter(documents), (await db.stats()).cache_misses
+        with fault("read", errno.EIO), pytest.raises(velocity.StorageError):
+            for id in ids:
+                await jobs.get(id)
+        threaded = 0
+        for id in itertools.islice(ids, 100):
+            with thread_calls() as calls:
+                assert (await jobs.get(id)).fields == documents[id]
+            threaded += len(calls)
+            await jobs.update(other := next(ids), {"$inc": {"n": 1}})
+            assert (await jobs.get(other))["n"] == documents[other]["n"] + 1
+        misses = (await db.stats()).cache_misses - misses
+        assert misses > (threaded + 100 if reads_page_cache(tmp_path / "probe") else 0)
+
+    run(test, cache_size=1)

@@ -111,6 +111,9 @@ class LoopPools:
 
     def _drop_inherited(self) -> None:
         """An inherited loop shares its selector with the parent, so its calls use threads."""
+        for pool in self._pools.values():
+            for line in () if pool is None else pool._lines:
+                line.stopping = True
         self._pools.update(dict.fromkeys(self._pools))
 
     def current(self, pool: Pool) -> LoopPool | None:
@@ -119,6 +122,8 @@ class LoopPools:
         if pool.closed:
             return None
         loop = asyncio.get_running_loop()
+        if (known := self._pools.get(loop)) is not None:
+            return known
         if loop not in self._pools:
             for closed in [each for each in list(self._pools) if each.is_closed()]:
                 if (unused := self._pools.pop(closed, None)) is not None:

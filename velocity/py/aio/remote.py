@@ -8,20 +8,21 @@ from __future__ import annotations
 
 import copy
 import time
-from asyncio import CancelledError
+from asyncio import CancelledError, get_running_loop
 from collections.abc import Awaitable
 from typing import Any
 
-from velocity._core.engine import AGAIN, EditDeclinedError
+from velocity._core.engine import AGAIN, EditDeclinedError, detect_fork
 from velocity._core.errors import NotFoundError
+from velocity._core.waiting import LoopRequest
 from velocity.py.aio.arguments import are_small
-from velocity.py.aio.loop_pool import LoopPools
+from velocity.py.aio.loop_pool import LoopPool, LoopPools
 from velocity.py.api.collection import REQUIRED
 from velocity.py.api.methods import METHODS, Method
 from velocity.py.client.failover import Failover
 from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.fast_path import result_of
-from velocity.py.client.loop_connection import LoopConnection, LoopRequest
+from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import NAME_LEASE
 from velocity.py.runtime.runner import Runner
@@ -84,13 +85,15 @@ class RemoteRunner(Runner):
             raise
         if request.reply is None:
             await self._check_resend(line, request, reads)
-        elif request.reply.kind == ERROR:
+            return None
+        reply = Message(request.id, request.kind, request.reply)
+        if reply.kind == ERROR:
             failover = Failover(self._pool, reads, deadline)
-            if failover.leaves(line.connection, request.reply):
+            if failover.leaves(line.connection, reply):
                 line.drain()
                 if await self.wait(failover.finds_node):
                     return None
-        return request.reply
+        return reply
 
     async def _check_resend(self, line: LoopConnection, request: LoopRequest, reads: bool) -> None:
         """Raise UnavailableError unless a request without a reply may be resent."""
@@ -118,6 +121,7 @@ class RemoteCollectionRunner(RemoteRunner):
     def __init__(self, runner: Runner, loops: LoopPools, collection: RemoteCollection) -> None:
         super().__init__(runner, loops, collection._documents.backend, collection)
         self._documents = collection._documents
+        self._pipeline: LoopConnection | None = None  # the one that was used last
 
     async def is_current(self) -> bool:
         """Like RemoteCollection._stale, which renews an expired lease on the name."""
@@ -136,11 +140,20 @@ class RemoteCollectionRunner(RemoteRunner):
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
         """Like RpcCollection._intercept, and the methods that it overrides."""
-        documents = self._documents
+        detect_fork()
+        documents, line, pool = self._documents, self._pipeline, self._pool
+        if (
+            name == "get"
+            and line is not None
+            and line.loop is get_running_loop()
+            and not (kwargs or line.stopping or pool.closed or pool.left)
+        ):
+            return self._ask_on(line, name, args, kwargs, True)
+        if name in _BY_ONE_ID and not (kwargs or documents._calls_only):
+            return self._ask(name, args, kwargs)
         if name.endswith("_many") and not _can_send(args, kwargs):
             return None
-        fast = (args, kwargs) if not kwargs and name in UNCHANGED else None
-        if (fast := fast or fast_arguments(name, args, kwargs)) is not None:
+        if (fast := fast_arguments(name, args, kwargs)) is not None:
             if not documents._calls_only:
                 return self._ask(name, *fast)
             if name in documents.IN_TASKS:
@@ -177,20 +190,27 @@ class RemoteCollectionRunner(RemoteRunner):
                 pass
         return await self._call(METHODS["update"], args, kwargs)
 
-    async def _ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Like Documents.ask."""
+    def _ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Awaitable[Any]:
+        """Like Documents.ask. The result must be awaited at once."""
         reads = verb == "get" or verb == "get_many"
         loop_pool = self._loops.current(self._pool)
-        try:
-            if loop_pool is None:
-                return await self.wait(self._documents.ask, verb, args, kwargs)
-            if (line := loop_pool.pipeline(reads)) is not None:
-                return await self._ask_on(line, verb, args, kwargs, reads)
-            async with loop_pool.turns:
-                return await self._ask_on(loop_pool.idle(reads), verb, args, kwargs, reads)
-        finally:
-            if not reads:
-                self._backend.writes.count += 1
+        if loop_pool is None or (line := loop_pool.pipeline(reads)) is None:
+            return self._ask_in_turn(loop_pool, verb, args, kwargs, reads)
+        self._pipeline = line
+        return self._ask_on(line, verb, args, kwargs, reads)
+
+    async def _ask_in_turn(
+        self,
+        loop_pool: LoopPool | None,
+        verb: str,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        reads: bool,
+    ) -> Any:
+        if loop_pool is None:
+            return await self._ask_on(None, verb, args, kwargs, reads)
+        async with loop_pool.turns:
+            return await self._ask_on(loop_pool.idle(reads), verb, args, kwargs, reads)
 
     async def _ask_on(
         self,
@@ -201,19 +221,24 @@ class RemoteCollectionRunner(RemoteRunner):
         reads: bool,
     ) -> Any:
         names = self._documents.server_names
-        if line is not None and names is not None and names[0] == line.connection.instance:
-            call = getattr(names[1], verb)(*args, **kwargs)
-            if len(call.payload) <= FRAGMENT_SIZE:
-                request = line.begin(call.kind, call.payload)
-                await request.waiter
-                if (reply := request.reply) is None:
-                    await self._check_resend(line, request, reads)
-                elif reply.kind == ERROR:
-                    raise error_of(decoded(reply.payload))
-                elif (result := call.answer(reply.payload)) is not AGAIN:
-                    return result
-        return await self.wait(self._documents.ask, verb, args, kwargs)
+        try:
+            if line is not None and names is not None and names[0] == line.connection.instance:
+                call = getattr(names[1], verb)(*args, **kwargs)
+                if len(call.payload) <= FRAGMENT_SIZE:
+                    request = line.begin(call.kind, call.payload)
+                    await request.waiter
+                    if (reply := request.reply) is None:
+                        await self._check_resend(line, request, reads)
+                    elif request.kind == ERROR:
+                        raise error_of(decoded(reply))
+                    elif (result := call.answer(reply)) is not AGAIN:
+                        return result
+            return await self.wait(self._documents.ask, verb, args, kwargs)
+        finally:
+            if not reads:
+                self._backend.writes.count += 1
 
 
+_BY_ONE_ID = {name for name in UNCHANGED if not name.endswith("_many")}
 # The methods whose arguments or results are not sent as they are.
 _CONVERTED = {name: f"_{name}" for name in ("add", "find", "get", "pop", "update")}

@@ -15,65 +15,39 @@ from typing import TYPE_CHECKING
 from velocity._core.engine import detect_fork
 from velocity._core.errors import UnavailableError
 from velocity._core.interrupts import reraise_interrupt
-from velocity._core.waiting import TaskWait, resume_tasks
+from velocity._core.waiting import LoopRequests, TaskWait, resume_tasks
 from velocity.py.client.connection import BROKEN, Connection, reason, unknown_outcome
-from velocity.py.wire.frames import ERROR, FrameError, Message, framed
+from velocity.py.wire.frames import ERROR, FrameError, Message
 from velocity.py.wire.handshake import STOP_NOTICE
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, TimerHandle
 
 
-class LoopRequest:
-    """A request in flight. After `waiter` has ended, it has a reply unless it was lost."""
-
-    __slots__ = ("end", "id", "reply", "sent", "waiter")
-
-    def __init__(self, id: int, end: int, waiter: TaskWait) -> None:
-        self.id, self.waiter = id, waiter
-        self.end = end  # the offset after its last byte, in all that the connection sends
-        self.reply: Message | None = None
-        self.sent = False  # if it was lost: whether the server may have executed it
-
-
-class LoopConnection:
+class LoopConnection(LoopRequests):
     """Owns a connection. Only the loop's thread may use it, unless the loop is not running."""
 
     def __init__(self, loop: AbstractEventLoop, connection: Connection) -> None:
+        super().__init__(loop, connection.state.next_request)
         self.connection = connection
-        self.in_flight: dict[int, LoopRequest] = {}
         self.pipelined = False  # it may have several requests in flight
         self.stopping = False  # it takes no new requests, and closes after the last reply
         self.failure: UnavailableError | None = None  # for the sent requests, once it is lost
         self.unresponsive = False  # it was lost because the server failed a probe
-        self._loop, self._fd = loop, connection.socket.fileno()
-        self._unsent: list[bytes] = []
-        self._queued = self._written = 0  # bytes
-        self._flush_due = self._awaits_space = False
+        self._fd = connection.socket.fileno()
+        self._written = 0  # bytes
+        self._awaits_space = self._is_shut_down = False
         self._progress = 0.0  # when data last moved, or the first request in flight began
         self._timer: TimerHandle | None = None
         self._monitored = False  # the timer or a probe is running
         loop.add_reader(self._fd, self._read)
 
-    def begin(self, kind: int, payload: bytes) -> LoopRequest:
-        """Send a request. The caller must await its `waiter` next.
-
-        While others are in flight, the requests of one iteration of the loop share a write.
-        """
-        id = self.connection.state.next_request()
-        frames = framed(id, kind, payload)
-        self._unsent.append(frames)
-        self._queued += len(frames)
-        self.in_flight[id] = request = LoopRequest(id, self._queued, TaskWait(self._loop))
-        if len(self.in_flight) == 1:
-            self._progress = time.monotonic()
-            self._flush()
-            if not self._monitored:
-                self._monitor(self.connection.silence)
-        elif not self._flush_due:
-            self._flush_due = True
-            self._loop.call_soon(self._flush)
-        return request
+    def _send_first(self) -> None:
+        """Send the only request in flight."""
+        self._progress = time.monotonic()
+        self._flush()
+        if not self._monitored:
+            self._monitor(self.connection.silence)
 
     def drain(self) -> None:
         """Take no new requests, and close once those in flight are answered."""
@@ -87,34 +61,39 @@ class LoopConnection:
         if self.connection.open:
             if self._timer is not None:
                 self._timer.cancel()
-            if not self._loop.is_closed():
-                self._loop.remove_reader(self._fd)
-                self._loop.remove_writer(self._fd)
+            if not self.loop.is_closed():
+                self.loop.remove_reader(self._fd)
+                self.loop.remove_writer(self._fd)
             self.connection.close()
 
     def shut_down(self) -> None:
         """Disconnect. The loop then finds the connection lost. Any thread may call this."""
-        self.stopping = True
+        self.stopping = self._is_shut_down = True
         with contextlib.suppress(OSError):
             self.connection.socket.shutdown(socket.SHUT_RDWR)
 
     def _flush(self) -> None:
         self._flush_due = False
-        if not self._unsent or not self.connection.open:
+        if not self._unsent or self._is_shut_down or not self.connection.open:
             return
         frames = b"".join(self._unsent)
+        self._unsent = []
+        self._written = self._queued  # if a signal interrupts the write, all may have been sent
         try:
             rest = self.connection.write_now(frames)
-        except OSError as error:
-            reraise_interrupt(error)
+            self._written -= len(rest)
+            self._unsent = [rest] if rest else []
+        except BaseException as error:
             self.shut_down()  # replies and the stop notice may still be readable
+            if not isinstance(error, OSError):
+                raise
+            reraise_interrupt(error)
+            self._written -= len(frames)
             return
-        self._written += len(frames) - len(rest)
-        self._unsent = [rest] if rest else []
         if rest and not self._awaits_space:
-            self._loop.add_writer(self._fd, self._flush)
+            self.loop.add_writer(self._fd, self._flush)
         elif self._awaits_space and not rest:
-            self._loop.remove_writer(self._fd)
+            self.loop.remove_writer(self._fd)
         self._awaits_space = bool(rest)
 
     def _read(self) -> None:
@@ -122,7 +101,10 @@ class LoopConnection:
         self._progress = time.monotonic()
         answered: list[TaskWait] = []
         try:
-            for message in self.connection.receive_now():
+            received = self.connection.read_now()
+            if not self.connection._buffer:
+                received = self._take_results(received, answered)
+            for message in self.connection.messages_in(received) if received else ():
                 request = self.in_flight.pop(message.request, None)
                 if request is None:
                     if self._is_final_notice(message):
@@ -132,10 +114,15 @@ class LoopConnection:
                 if message.kind == ERROR and message.payload == STOP_NOTICE:
                     self.stopping = True
                 else:
-                    request.reply = message
+                    request.kind, request.reply = message.kind, message.payload
                 answered.append(request.waiter)
-        except BROKEN as error:
+        except BaseException as error:  # after an interrupt, received data may be missing too
             answered += self._lose(unknown_outcome(self.connection, reason(error)))
+            self.loop.call_soon(resume_tasks, iter(answered))
+            if not isinstance(error, BROKEN):
+                raise
+            reraise_interrupt(error)
+            return
         if self.stopping:
             self.drain()
         resume_tasks(iter(answered))
@@ -160,7 +147,7 @@ class LoopConnection:
 
     def _monitor(self, seconds: float) -> None:
         self._monitored = True
-        self._timer = self._loop.call_later(seconds, self._check_silence)
+        self._timer = self.loop.call_later(seconds, self._check_silence)
 
     def _check_silence(self) -> None:
         """Probe a silent server. A reply may take as long as the server is alive."""
@@ -187,7 +174,7 @@ class LoopConnection:
             failure = error
         finally:
             with contextlib.suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self._end_probe, progress, failure)
+                self.loop.call_soon_threadsafe(self._end_probe, progress, failure)
 
     def _end_probe(self, progress: float, failure: UnavailableError | None) -> None:
         if not self.connection.open:

@@ -33,6 +33,7 @@ from velocity.py.server.welcome import welcome
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
     APPLY,
+    BUFFER_SIZE,
     CALL,
     ERROR,
     HELLO,
@@ -204,7 +205,13 @@ class ThreadServer:
             while True:
                 request, kind, payload = channel.receive()
                 if kind in (READ, APPLY) and self._peers is None:
-                    channel.send(request, *guard.answer_documents(self._handler, kind, payload))
+                    reply = guard.answer_documents(self._handler, kind, payload)
+                    if kind == READ and len(reply[1]) < BUFFER_SIZE:
+                        channel.buffer_reply(request, *reply)  # pipelined reads share a write
+                    else:
+                        channel.send(request, *reply)
+                    if not channel.has_next():
+                        channel.send_buffered()
                 elif kind == CALL:
                     self._handle_call(channel, request, payload, session, guard)
                 else:

@@ -72,7 +72,7 @@ class Channel:
         self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
         self._recv_now: Callable[[int], bytes] | None = getattr(connected, "recv_now", None)
         self._buffer = bytearray()  # received but not yet parsed
-        self._complete = 0  # for `receive_now`: bytes of it that are known to be complete fragments
+        self._complete = 0  # for `messages_in`: bytes of it that are known to be complete fragments
         self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
@@ -144,24 +144,25 @@ class Channel:
             fragments.append(payload)
         return Message(request, kind, b"".join(fragments))
 
-    def receive_now(self) -> Iterator[Message]:
-        """Read from the socket once without blocking, and yield the messages that are complete.
-
-        Raises the errors of `receive`.
-        """
+    def read_now(self) -> bytes:
+        """Read from the socket without blocking, for `messages_in`. Raises EOFError at its end."""
         try:
             if self._recv_now is not None:
                 received = self._recv_now(BUFFER_SIZE)
             else:
                 received = os.read(self.socket.fileno(), BUFFER_SIZE)
         except BlockingIOError:
-            return
+            return b""
         if not received:
             raise EOFError("connection closed by the peer")
+        return received
+
+    def messages_in(self, received: bytes) -> Iterator[Message]:
+        """Add data to the buffer, and yield the messages that are complete. Raises FrameError."""
         buffer = self._buffer
         buffer += received
         while len(buffer) >= self._complete + HEADER.size:
-            size, request, kind, flags, zero = HEADER.unpack_from(buffer, self._complete)
+            size, _, _, flags, zero = HEADER.unpack_from(buffer, self._complete)
             end = self._complete + size + 4
             if not HEADER_TAIL <= size <= FRAME_MAX or zero or end > 2 * MESSAGE_MAX:
                 raise FrameError(INVALID_HEADER)
@@ -169,13 +170,9 @@ class Channel:
                 return
             if flags & MORE:
                 self._complete = end
-            elif flags or self._complete:
+            else:
                 self._complete = 0
                 yield self.receive()
-            else:
-                payload = bytes(buffer[HEADER.size : end])
-                del buffer[:end]
-                yield tuple.__new__(Message, (request, kind, payload))
 
     def put_back(self, buffer: bytes) -> None:
         """Buffer data that the caller has read from the socket itself, for the next `receive`."""
