@@ -88,8 +88,9 @@ class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
         super().__init__(sync, runner)
         self.untyped = untyped
         self.type = sync.type
-        self._recording: Any = copy.copy(sync)
-        self._recording.untyped = self._recording._writer = _Recorder(untyped.name)
+        recording: Any = copy.copy(sync)
+        recording.untyped = recording._writer = _Recorder(untyped.name)
+        self._recording = recording
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncTypedCollection {self._sync!r}>"
