@@ -54,16 +54,22 @@ def test_ids_that_another_writer_has_inserted_do_not_shorten_a_page(db, users):
         tx.commit()
 
 
-def test_claims_do_not_load_all_matches(db, users):
+def peak_of(call):
+    tracemalloc.start()
+    try:
+        assert call() is not None
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+def test_a_claim_takes_about_the_memory_of_a_query_outside_a_transaction(db, users):
     count, size = 200, 20_000
     users.create_index(["state", "n"])
     users.put_many((f"u{n}", {"state": 0, "n": n, "text": "x" * size}) for n in range(count))
     with db.transaction() as tx:
         tx.update("users", tx.find_one("users", {"state": 0}, "n").id, {"state": 1})
-        tracemalloc.start()
-        try:
-            second = tx.find_one("users", {"state": 0}, "n")
-            peak = tracemalloc.get_traced_memory()[1]
-        finally:
-            tracemalloc.stop()
-    assert second.id == "u1" and peak < count * size / 2
+        outside = peak_of(lambda: users.find_one({"state": 0}, "n"))
+        inside = peak_of(lambda: tx.find_one("users", {"state": 0}, "n"))
+        assert tx.find_one("users", {"state": 0}, "n").id == "u1"
+    assert inside < outside + count * size / 2

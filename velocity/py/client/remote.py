@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import raise_unmet
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
@@ -40,7 +41,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
-from velocity.py.wire.features import LIMITS, Features
+from velocity.py.wire.features import LIMITS, UNMET, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
 
@@ -99,6 +100,8 @@ class RemoteBackend(RpcBackend):
         if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
             args, kwargs = with_lists(args, kwargs)
             payload = with_timeout(partial(self.message, method, collection, args), kwargs)
+        elif method.name == "commit":
+            payload = partial(self._commit_message, args)
         else:
             payload = self.message(method, collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
@@ -112,9 +115,16 @@ class RemoteBackend(RpcBackend):
             result = result_of(reply)
         except QueryTimeoutError as error:  # the server knows only the time that was left
             raise (timeout_error() if has_deadline else error) from None
+        if method.name == "commit" and isinstance(result, dict):
+            _, (name, _), id, *_ = args[0][result["failed"]]
+            raise_unmet(name, id, result["unmet"])
         if operation == "leader" and result is None and len(self.pool.addresses) > 1:
             self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
+
+    def _commit_message(self, args: Sequence[Any], features: Features) -> bytes:
+        """With `unmet`, the server's core can report a conflict without Python."""
+        return self.message(METHODS["commit"], None, args, {}, unmet=UNMET in features)
 
     def message(
         self,
@@ -123,9 +133,12 @@ class RemoteBackend(RpcBackend):
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
         most: int = MESSAGE_MAX,
+        unmet: bool = False,
     ) -> bytes:
         """The payload of a CALL frame."""
         call: dict[str, Any] = {"method": method.wire}
+        if unmet:
+            call["unmet"] = True
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
         if self.default is not None:
