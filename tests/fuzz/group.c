@@ -6,80 +6,82 @@
  * count.
  */
 #include "documents.h"
-#include "eval/group.h"
-#include "value/value_order.h"
+#include "eval/pipeline.h"
 
-static void group_build(vel_group *g, const vel_names *names, input *in) {
-    uint8_t shape = input_byte(in);
-    uint32_t keys = shape & 3, fields = (shape >> 3 & 7) + 1;
-    bool compound = keys > 1 || (keys && shape >> 2 & 1);
-    char text[PATH_TEXT];
-    CHECK(group_open(g, names, keys + fields - 1, keys, compound, fields) == VEL_OK);
-    g->fields[0].op = GROUP_COUNT;
-    for (uint32_t i = 0; i < g->path_count; i++) {
-        if (i >= keys) {
-            g->fields[i - keys + 1].op = (group_op)(input_byte(in) % (GROUP_MAX + 1));
-            g->fields[i - keys + 1].path = i + 1;
-        }
-        size_t size = input_path(in, text);
-        CHECK(path_compile(&g->paths[i], (const uint8_t *)text, size) == VEL_OK);
-    }
+#define STEP_HEADER 31u  /* bytes: see program.h */
+#define PATHS_MAX 10u
+
+static uint8_t *step_write(uint8_t *p, step_op op, uint16_t count, size_t size) {
+    memset(p, 0, STEP_HEADER);
+    *p = (uint8_t)op;
+    store_u16(p + 1, count);
+    store_u32(p + 3, (uint32_t)size);
+    return p + STEP_HEADER;
 }
 
-/* The accumulated value sorts before (MIN) or after (MAX) each document's value. */
-static void check_best(const vel_group *g, const group_field *f, const group_result *r,
-                       const document *d) {
-    const uint8_t *end = NULL;
-    bool list;
-    const uint8_t *v = path_find(&g->paths[f->path - 1], d->body, d->size, &end, &list);
-    if (!v || *v == TAG_NULL) return;
-    CHECK(r->kind == RESULT_VALUE);
-    int order = value_order(g->names, r->value.at, r->value.end, v, end);
-    CHECK(f->op == GROUP_MIN ? order <= 0 : order >= 0);
+static void group_build(vel_pipeline *p, const vel_names *names, input *in) {
+    uint8_t shape = input_byte(in), ops[8] = {GROUP_COUNT};
+    uint8_t code[(PATHS_MAX + 1) * (STEP_HEADER + PATH_TEXT)], *at = code;
+    uint16_t keys = shape & 3, fields = (shape >> 3 & 7) + 1, paths = keys + fields - 1;
+    char text[PATH_TEXT];
+    for (uint16_t i = 0; i < paths; i++) {
+        if (i >= keys) ops[i - keys + 1] = GROUP_SUM + input_byte(in) % (GROUP_OPS - GROUP_SUM);
+        size_t size = input_path(in, text);
+        at = (uint8_t *)memcpy(step_write(at, STEP_LOAD, 0, size), text, size) + size;
+    }
+    at = step_write(at, STEP_OUTPUT, paths, 0);
+    for (uint16_t i = 0; i < paths; i++, at += 2) store_u16(at, i);
+    CHECK(pipeline_open(p, names, code, (size_t)(at - code), NULL, 0, NULL, 0) == VEL_OK);
+    CHECK(pipeline_group(p, keys, keys > 1 || (keys && shape >> 2 & 1), ops, fields) == VEL_OK);
+}
+
+/* The result of a field sorts before (MIN) or after (MAX) the value of the last document. */
+static void check_best(const vel_pipeline *p, uint32_t field, vel_cell best) {
+    const vel_group *g = &p->group;
+    vel_cell c = vector_get(evaluator_register(&p->evaluator, g->key_count + field - 1), 0);
+    if (cell_is_nullish(c)) return;
+    if (g->ops[field] == GROUP_MIN) CHECK(cell_order(g->names, best, c) <= 0);
+    if (g->ops[field] == GROUP_MAX) CHECK(cell_order(g->names, best, c) >= 0);
 }
 
 /* Returns the number of documents in a group. */
-static uint64_t check_group(const vel_group *g, uint32_t i, const document *a, const document *b) {
-    const group_entry *entry = &g->groups[i];
-    CHECK(entry->key + entry->key_size <= g->bytes.size);
-    CHECK(entry->id + entry->id_size <= g->bytes.size);
-    group_result r;
-    for (uint32_t j = 1; j < g->field_count; j++) {
-        group_result_read(g, i, j, &r);
-        if (r.kind == RESULT_VALUE) CHECK(value_skip(r.value.at, r.value.end) == r.value.end);
-        if (g->fields[j].op < GROUP_MIN || g->group_count > 1 || !a->valid || !b->valid) continue;
-        check_best(g, &g->fields[j], &r, a);
-        check_best(g, &g->fields[j], &r, b);
+static int64_t check_group(vel_pipeline *p, uint32_t group, bool valid) {
+    vel_group *g = &p->group;
+    vel_cell key[3], result;
+    group_key(g, group, key);
+    for (uint32_t field = g->field_count; field--;) {
+        uint8_t buffer[CELL_BYTES];
+        size_t size;
+        CHECK(group_result(g, group, field, &result) == VEL_OK);
+        const uint8_t *value = cell_encode(result, buffer, &size);
+        CHECK(value_skip(value, value + size) == value + size);
+        if (field && valid && g->keys.count == 1) check_best(p, field, result);
     }
-    group_result_read(g, i, 0, &r);
-    CHECK(r.kind == RESULT_INT);
-    return (uint64_t)r.integer;
+    CHECK(result.type == CELL_INT);
+    return result.as.integer;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     input in = {data, data + size};
-    uint32_t name_count = input_byte(&in) % NAMES;
+    uint32_t name_count = input_byte(&in) % NAMES, groups = 0;
     vel_names *names = names_make(name_count);
-    vel_group g;
-    group_build(&g, names, &in);
+    vel_pipeline p;
+    group_build(&p, names, &in);
     document a = input_document(&in, name_count), b = input_document(&in, name_count);
-    const document *given[] = {&a, &b};
-    uint64_t taken = 0, counted = 0;
-    bool all = true;
-    for (uint32_t i = 0, groups = 0; i < 4; i++) {
-        const document *d = given[i % 2];
-        vel_status status = group_add(&g, d->body, d->size);
-        CHECK(status == VEL_OK || status == VEL_MISMATCH ||
-              (status == VEL_E_CORRUPT && !d->valid));
-        taken += !status;
-        all = all && !status;
-        if (i == 2) groups = g.group_count;
-        if (i == 3) CHECK(g.group_count == groups);
+    const uint8_t *const records[] = {a.record, b.record};
+    vel_status status = VEL_OK;
+    int64_t counted = 0;
+    for (uint32_t i = 0; i < 4 && !status; i++) {
+        size_t taken;
+        status = pipeline_next_records(&p, &records[i % 2], 1, &taken);
+        CHECK(status == VEL_OK || (status == VEL_E_CORRUPT && !(i % 2 ? b : a).valid));
+        if (i >= 2) CHECK(p.group.keys.count == groups);
+        groups = p.group.keys.count;
     }
-    if (all)
-        for (uint32_t i = 0; i < g.group_count; i++) counted += check_group(&g, i, &a, &b);
-    CHECK(!all || counted == taken);
-    group_close(&g);
+    for (uint32_t i = 0; i < groups && !status; i++)
+        counted += check_group(&p, i, a.valid && b.valid);
+    CHECK(status || counted == 4);
+    pipeline_close(&p);
     names_free(names);
     document_free(&a);
     document_free(&b);

@@ -175,6 +175,34 @@ def seed_readers():
         corpus_file.add("rfc3339", f"time{at}", text.encode())
 
 
+def seed_programs():
+    """Add a program for each kind of step, with two documents whose names are n0, n1, ..."""
+    from velocity._core.codec import Codec
+    from velocity.py.language.native.expressions import condition_code
+    from velocity.py.language.native.program import Op, Program
+
+    codec, now = Codec(), DOCUMENTS[4]["there"]
+    first = {"n0": "a", "n1": 2**62, "n2": now, "n3": [{"n0": 1}, {"n0": [2.5]}, 7]}
+    bodies = [codec.encode(first), codec.encode({"n0": ["a", None], "n1": 0.5, "n3": {"n0": "é"}})]
+    head = b"\4" + b"".join(len(body).to_bytes(2, "little") + body for body in bodies)
+    expressions = {
+        "numbers": {"$divide": [{"$add": ["$n1", {"$multiply": ["$n1", -1]}]}, {"$floor": "$n1"}]},
+        "times": [{"$isoWeek": {"$add": ["$n2", 5]}}, {"$subtract": ["$n2", "$n2"]}],
+        "bins": [{"$dateTrunc": {"date": "$n2", "unit": unit}} for unit in ("week", "year")],
+        "lists": {"a": {"$in": ["$n0", ["a", 1]]}, "b": {"$max": "$n3.n0"}, "c": {"$last": [[1]]}},
+        "logic": {"$cond": [{"$gt": ["$n0", "$n3"]}, {"$size": "$n0"}, {"$ifNull": ["$n2", 1]}]},
+    }
+    for name, spec in expressions.items():
+        corpus_file.add("program", name, head + condition_code(spec, now))
+    program = Program()
+    joined = program.add(Op.LOOKUP, program.add(Op.LOAD, data=b"n0"))
+    item, position = program.add(Op.UNWIND, joined, first=1), program.add(Op.POSITION)
+    program.add(Op.KEEP, program.add(Op.MATCH, item))
+    code = program.code([program.add(Op.ID), position, program.add(Op.FIELD, item, data=b"n3.n0")])
+    corpus_file.add("program", "stages", head + code)
+    corpus_file.add("program", "truncated", head + code[:-1])
+
+
 def seed_backup(db, name, directory):
     path = Path(directory) / name
     db.backup(path)
@@ -298,6 +326,7 @@ def main():
     seed_queries()
     seed_transactions()
     seed_readers()
+    seed_programs()
     seed_wire()
     seed_calls()
     seed_sent()

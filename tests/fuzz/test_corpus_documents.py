@@ -14,7 +14,9 @@ from fuzz import corpus_file
 from support.crash.hostile import HostileLog
 from support.fuzz_input import Input, names_of
 from velocity import CorruptionError, QueryError, SchemaError
+from velocity._core.engine import DeclinedError, Evaluator
 from velocity._core.filter import Filter
+from velocity.py.language.native.program import ACCUMULATORS
 
 NAMES = [f"n{n}" for n in range(64)]
 REFUSED = (ValueError, CorruptionError)  # raised for a malformed body
@@ -102,10 +104,7 @@ def group(log, input):
     input.byte()
     shape = input.byte()
     paths = [input.path() for _ in range(shape & 3)]
-    fields = [
-        (("$sum", "$sum", "$avg", "$min", "$max")[input.byte() % 5], input.path())
-        for _ in range(shape >> 3 & 7)
-    ]
+    fields = [(ACCUMULATORS[1 + input.byte() % 8], input.path()) for _ in range(shape >> 3 & 7)]
     bodies = [input.body(), input.body()]
     names = {f"k{n}": f"${path}" for n, path in enumerate(paths)}
     totals = {f"f{n}": {op: f"${path}"} for n, (op, path) in enumerate(fields)}
@@ -130,7 +129,19 @@ def sort(log, input):
         return len(documents) == len(bodies)
 
 
-TARGETS = [filter, keys, columns, group, sort]
+def program(log, input):
+    input.byte()
+    bodies = [input.body(), input.body()]
+    with log.open(bodies) as data, suppress(*REFUSED, DeclinedError):
+        documents = [data[id] for id in data]
+        evaluator = Evaluator(data, input.rest(), [Filter({"v": {"$exists": True}})], [b"n0"])
+        evaluator.join(0, documents)
+        assert 1 <= evaluator.add(documents)[0] <= 2
+        return True
+    return False
+
+
+TARGETS = [filter, keys, columns, group, sort, program]
 
 
 @pytest.fixture(scope="module")

@@ -85,7 +85,9 @@ def check_in_order(seed, noise, seen, rounds):
     with velocity.open() as db:
         collection = filled(db, make, 12)
         for _ in range(rounds):
-            pipeline = [IN_ID_ORDER, *make.some(make.stage)]
+            pipeline = make.some(make.stage)
+            if make.random() < 0.5 or (pipeline and "$match" in pipeline[0]):
+                pipeline.insert(0, IN_ID_ORDER)
             if make.random() < 0.7:
                 pipeline.append(
                     make.choice([make.group(EVERY_ACCUMULATOR)] * 9 + [{"$count": "n"}])
@@ -218,6 +220,15 @@ def test_only_a_declined_document_goes_to_python(orders, seen):
         assert seen["python"] == 1
         with python_only():
             assert sums(found) == sums(orders.aggregate(pipeline))
+
+
+def test_first_and_last_of_a_scan_are_in_id_order(orders, seen):
+    orders.put("00000", {"n": 2**62, "tags": [7, 8, 6]})  # last in memory, and declined
+    orders.put("02499", {"n": 5, "tags": [5, 3, 4]})
+    group = {"_id": None, "first": {"$first": "$tags"}, "last": {"$last": "$tags"}}
+    pipeline = [{"$unwind": "$tags"}, {"$set": {"_id": {"$add": ["$n", "$n"]}}}, {"$group": group}]
+    assert orders.aggregate(pipeline) == [{"_id": None, "first": 7, "last": 4}]
+    assert seen == {"scans": 1, "python": 1}
 
 
 def test_count_by_expression_uses_columns(orders, seen):

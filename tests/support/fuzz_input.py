@@ -29,6 +29,10 @@ class Input:
         body, self._data = self._data[:size], self._data[size:]
         return body
 
+    def rest(self) -> bytes:
+        rest, self._data = self._data, b""
+        return rest
+
 
 def names_of(count: int) -> Codec:
     """A codec with names n0, n1, ..."""

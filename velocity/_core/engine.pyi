@@ -368,13 +368,6 @@ class QueryExecutor(ColumnsBase):
     def _scan_filter(
         self, filter: Filter | Mapping[str, Any], limit: int | None = None, skip: int = 0
     ) -> list[Document]: ...
-    def _group(
-        self,
-        filter: Mapping[str, Any] | None,
-        key: str | dict[str, str] | None,
-        paths: list[str],
-        fields: list[tuple[str, str, int, Any]],
-    ) -> list[dict[str, Any]] | None: ...
     def _run(
         self,
         plan: Any,
@@ -987,3 +980,44 @@ class SocketServer:
     def counts(self) -> tuple[int, int, int]: ...
     def stop(self) -> None: ...
     def join(self) -> None: ...
+
+SET_FIELD: int
+KEEP_FIELDS: int
+DROP_FIELDS: int
+ID_FIRST: int
+
+class DeclinedError(Exception):
+    """The evaluator cannot continue, so Python must run the stages from the start."""
+
+def tests_any_value(filter: Filter) -> bool:
+    """Return whether the evaluator can apply a standalone filter to values of any collection."""
+
+def take_batch(documents: Iterator[Document], most: int) -> list[Document]:
+    """Return the next documents of an iterator: at most `most`, and fewer if they are large."""
+
+@final
+class Evaluator:
+    """One run of a program on documents of a collection. Not thread-safe."""
+
+    def __new__(
+        cls,
+        collection: CollectionBase,
+        code: bytes,
+        filters: Iterable[Filter],
+        paths: Iterable[bytes],
+    ) -> Evaluator: ...
+    @property
+    def from_columns(self) -> bool: ...
+    def group(self, key: list[str] | bool, fields: list[str], operators: bytes) -> None: ...
+    def join(self, number: int, documents: Iterable[Document]) -> None: ...
+    def add(self, documents: list[Document]) -> tuple[int, bool]: ...
+    def add_row(self, values: list[bytes]) -> None: ...
+    def scan(self, filter: Filter | None, decline: Callable[[list[Document]], None]) -> None: ...
+    def groups(self) -> list[dict[str, Any]]: ...
+    def reshape(
+        self,
+        documents: list[Document],
+        wanted: frozenset[str] | None,
+        replaced: frozenset[str],
+        edits: list[tuple[int, Any, int]],
+    ) -> tuple[int, list[dict[str, Any]] | None]: ...

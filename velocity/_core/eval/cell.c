@@ -62,22 +62,3 @@ uint8_t *string_write(uint8_t *p, const uint8_t *text, size_t size) {
     memcpy(p, text, size);
     return p + size;
 }
-
-vel_cell cell_body_field(const uint8_t *body, const uint8_t *end, const path_part *part) {
-    uint32_t left, number = atomic_get_relaxed(&part->number);
-    const uint8_t *at = varint_read(body, end, &left);
-    for (; at && left; left--) {
-        vel_field f;
-        if (!(at = field_read(at, end, &f))) break;
-        if (f.number ? f.number == number
-                     : f.name_size == part->size && !memcmp(f.name, part->name, part->size))
-            return cell_read(f.value);
-    }
-    return cell_missing();
-}
-
-vel_cell cell_field(vel_cell object, const path_part *part) {
-    const uint8_t *p = object.as.encoded;
-    value_parts parts = parts_sized(KIND_OBJECT, p, *p == TAG_OBJECT32);
-    return cell_body_field(parts.data, parts.data + parts.size, part);
-}

@@ -72,6 +72,10 @@ VEL_INLINE const uint8_t *cell_encode(vel_cell c, uint8_t buffer[CELL_BYTES], si
 
 VEL_INLINE bool cell_is_nullish(vel_cell c) { return c.type <= CELL_NULL; }
 VEL_INLINE bool cell_is_number(vel_cell c) { return c.type == CELL_INT || c.type == CELL_FLOAT; }
+/* A short string is its own key (cell_append_key). */
+VEL_INLINE bool cell_is_short_string(vel_cell c) {
+    return c.type == CELL_ENCODED && *c.as.encoded >= TAG_SHORT;
+}
 VEL_INLINE bool cell_is_list(vel_cell c) {
     return c.type == CELL_ENCODED && (*c.as.encoded == TAG_LIST8 || *c.as.encoded == TAG_LIST32);
 }
@@ -125,10 +129,34 @@ vel_status cell_append(vel_cell c, vel_buffer *out);
 /* Encode UTF-8 text as a string, in at most STRING_HEAD_MAX + size bytes. Returns the next byte. */
 uint8_t *string_write(uint8_t *p, const uint8_t *text, size_t size);
 
-/* The field of an object that a part of a path names, or missing. Requires: resolved. */
-vel_cell cell_field(vel_cell object, const path_part *part);
-/* Like cell_field, for a body. */
-vel_cell cell_body_field(const uint8_t *body, const uint8_t *end, const path_part *part);
+/* Whether the field at p has the inline name of a part. Sets *value to the field's value, or to
+ * NULL if it is malformed. */
+VEL_INLINE bool field_has_name(const uint8_t *p, const uint8_t *end, const path_part *part,
+                               const uint8_t **value) {
+    uint32_t size;
+    const uint8_t *name = varint_read(p + 1, end, &size);
+    *value = name && size <= (size_t)(end - name) ? name + size : NULL;
+    return *value && size == part->size && *name == *part->name && !memcmp(name, part->name, size);
+}
+
+/* The field of a body that a part of a path names, or missing. Requires: resolved. */
+VEL_INLINE vel_cell cell_body_field(const uint8_t *at, const uint8_t *end, const path_part *part) {
+    uint32_t left, number = 0, sought = atomic_get_relaxed(&part->number);
+    for (at = varint_read(at, end, &left); at && at < end && left; left--) {
+        const uint8_t *value;
+        bool found = *at ? (value = varint_read(at, end, &number)) && number == sought
+                         : field_has_name(at, end, part, &value);
+        at = value ? value_skip(value, end) : NULL;
+        if (found && at) return cell_read(value);
+    }
+    return cell_missing();
+}
+/* Like cell_body_field, for an object. */
+VEL_INLINE vel_cell cell_field(vel_cell object, const path_part *part) {
+    const uint8_t *p = object.as.encoded;
+    value_parts parts = parts_sized(KIND_OBJECT, p, *p == TAG_OBJECT32);
+    return cell_body_field(parts.data, parts.data + parts.size, part);
+}
 
 /* Iterates over a list. A malformed list ends early. */
 typedef struct { const uint8_t *at, *end; uint32_t left; } cell_items;

@@ -175,8 +175,9 @@ VEL_INLINE void run_step(vel_evaluator *x, uint32_t i) {
     case STEP_DATE_PART: case STEP_TRUNCATE: case STEP_TRUNCATE_MONTHS:
         operator_date(x, s, out);
         break;
-    case STEP_FIELD: case STEP_SIZE: case STEP_IN: case STEP_ELEMENT: case STEP_LIST:
-    case STEP_OBJECT: case STEP_REDUCE: case STEP_MATCH: case STEP_LOOKUP:
+    case STEP_FIELD: operator_field(x, s, out); break;
+    case STEP_SIZE: case STEP_IN: case STEP_ELEMENT: case STEP_LIST: case STEP_OBJECT:
+    case STEP_REDUCE: case STEP_MATCH: case STEP_LOOKUP:
         operator_container(x, s, out);
         break;
     case STEP_KEEP: keep(x, i); break;

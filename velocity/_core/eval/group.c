@@ -77,15 +77,14 @@ static vel_status start_group(vel_group *g, uint32_t group, const vel_vector *ke
     return VEL_OK;
 }
 
-static vel_status find_group(vel_group *g, const vel_vector *key, size_t row, uint32_t *group) {
+VEL_INLINE vel_status find_group(vel_group *g, const vel_vector *key, size_t row, uint32_t *group) {
     static const uint8_t no_key[] = {TAG_NULL};
     const uint8_t *bytes = no_key;
     size_t size = sizeof no_key;
     uint32_t known = g->keys.count;
     vel_status status = VEL_OK;
-    if (g->key_count == 1 && key->types[row] == CELL_ENCODED &&
-        *key->values[row].encoded >= TAG_SHORT) {
-        bytes = key->values[row].encoded;  /* a string is its own key */
+    if (g->key_count == 1 && cell_is_short_string(vector_get(*key, row))) {
+        bytes = key->values[row].encoded;
         size = 1u + *bytes - TAG_SHORT;
     } else if (g->key_count) {
         g->scratch.size = 0;

@@ -37,6 +37,17 @@ vel_status join_add(vel_join *j, const vel_names *names, const uint8_t *record);
 vel_status join_find(const vel_join *j, const vel_names *names, vel_cell local, vel_buffer *key,
                      vel_buffer *found);
 
+/* A shortcut for join_find: whether the value is a short string with exactly one match. */
+VEL_INLINE bool join_find_only(const vel_join *j, vel_cell local, size_t *document) {
+    uint32_t key;
+    if (!cell_is_short_string(local) ||
+        !key_table_find(&j->keys, local.as.encoded, 1u + *local.as.encoded - TAG_SHORT, &key))
+        return false;
+    const join_match *match = &j->matches[j->last[key] - 1];
+    *document = match->document;
+    return !match->previous;
+}
+
 #define JOIN_LIST_HEAD 6u  /* bytes of the list around a document */
 /* A found document, alone or as a list of one. */
 VEL_INLINE vel_cell join_document(const vel_join *j, size_t document) {

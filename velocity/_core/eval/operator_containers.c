@@ -167,6 +167,8 @@ static vel_cell matches(vel_evaluator *x, const vel_filter *f, vel_cell c) {
 
 static vel_cell joined(vel_evaluator *x, const vel_join *join, vel_cell local) {
     vel_buffer *found = &x->scratch[1];
+    size_t only;
+    if (join_find_only(join, local, &only)) return join_list(join, only);
     if (local.type == CELL_DECLINED ||
         join_find(join, x->program->names, local, &x->scratch[0], found))
         return cell_declined();
@@ -186,7 +188,6 @@ static vel_cell of_row(vel_evaluator *x, const program_step *s, size_t row) {
     if (s->op == STEP_OBJECT) return build_object(x, s, row);
     vel_cell a = vector_get(evaluator_argument(x, s, 0), row);
     switch (s->op) {
-    case STEP_FIELD: return operator_path(x, s, a, 0);
     case STEP_SIZE:
         return cell_is_list(a) ? cell_make(CELL_INT, cell_items_begin(a).left) : cell_declined();
     case STEP_IN:
@@ -195,6 +196,16 @@ static vel_cell of_row(vel_evaluator *x, const program_step *s, size_t row) {
     case STEP_REDUCE: return reduced(x->program->names, (group_op)s->numbers[0], a);
     case STEP_MATCH: return matches(x, x->filters[s->numbers[0]], a);
     default: return joined(x, &x->joins[s->numbers[0]], a);
+    }
+}
+
+void operator_field(vel_evaluator *x, const program_step *s, vel_vector out) {
+    vel_vector a = evaluator_argument(x, s, 0);
+    const path_part *only = s->path.count == 1 ? s->path.parts : NULL;
+    for (size_t row = 0, rows = x->rows; row < rows; row++) {
+        vel_cell c = vector_get(a, row);
+        c = vel_likely(only && cell_is_object(c)) ? cell_field(c, only) : operator_path(x, s, c, 0);
+        vector_set(out, row, c);
     }
 }
 

@@ -121,8 +121,22 @@ VEL_INLINE void compare_all(const vel_names *names, uint8_t a_type, uint8_t b_ty
     }
 }
 
-VEL_INLINE bool is_short_string(vel_cell c) {
-    return c.type == CELL_ENCODED && *c.as.encoded >= TAG_SHORT;
+/* Whether a step is a constant number that a double other than NaN represents. *out gets it. */
+static bool is_real_constant(const program_step *s, double *out) {
+    if (s->op != STEP_CONSTANT || !s->size) return false;
+    vel_cell c = cell_read(s->data);
+    *out = c.type == CELL_INT ? (double)c.as.integer : c.as.real;
+    return c.type == CELL_INT ? is_exact(c.as.integer) : c.type == CELL_FLOAT && !isnan(*out);
+}
+
+/* NaN is neither greater nor equal, so it counts as less, which is its order. */
+static void compare_with_real(vel_vector a, double limit, unsigned accepted, vel_vector out,
+                              size_t rows) {
+    memset(out.types, CELL_BOOL, rows);
+    for (size_t i = 0; i < rows; i++) {
+        double real = a.values[i].real;
+        out.values[i].integer = accepted >> ((real > limit) + (real >= limit)) & 1;
+    }
 }
 
 static int short_strings_order(const uint8_t *a, const uint8_t *b) {
@@ -138,10 +152,11 @@ void operator_compare(vel_evaluator *x, const program_step *s, vel_vector out) {
     size_t rows = x->rows;
     unsigned accepted = (unsigned)s->numbers[0];
     uint8_t a_type = vector_type(a, rows), b_type = vector_type(b, rows);
-    if (a_type == b_type && (a_type == CELL_INT || a_type == CELL_TIME))
+    double limit;
+    if (a_type == CELL_FLOAT && is_real_constant(&x->program->steps[step_argument(s, 1)], &limit))
+        compare_with_real(a, limit, accepted, out, rows);
+    else if (a_type == b_type && (a_type == CELL_INT || a_type == CELL_TIME))
         compare_all(names, CELL_INT, CELL_INT, a, b, accepted, out, rows);
-    else if (a_type == CELL_FLOAT && b_type == CELL_INT)
-        compare_all(names, CELL_FLOAT, CELL_INT, a, b, accepted, out, rows);
     else if (a_type == CELL_FLOAT && b_type == CELL_FLOAT)
         compare_all(names, CELL_FLOAT, CELL_FLOAT, a, b, accepted, out, rows);
     else
@@ -151,7 +166,7 @@ void operator_compare(vel_evaluator *x, const program_step *s, vel_vector out) {
                 vector_set(out, i, cell_declined());
                 continue;
             }
-            int order = is_short_string(left) && is_short_string(right)
+            int order = cell_is_short_string(left) && cell_is_short_string(right)
                             ? short_strings_order(left.as.encoded, right.as.encoded)
                             : cell_order(names, left, right);
             vector_set(out, i, cell_make(CELL_BOOL, accepted >> (order + 1) & 1));

@@ -27,6 +27,7 @@ void operator_compare(vel_evaluator *x, const program_step *s, vel_vector out);
 void operator_date(vel_evaluator *x, const program_step *s, vel_vector out);
 
 /* operator_containers.c: paths, lists, objects, filters and joins. */
+void operator_field(vel_evaluator *x, const program_step *s, vel_vector out);
 void operator_container(vel_evaluator *x, const program_step *s, vel_vector out);
 /* The value below `c` at the path of a step, from part `from` on. */
 vel_cell operator_path(vel_evaluator *x, const program_step *s, vel_cell c, uint32_t from);

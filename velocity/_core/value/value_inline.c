@@ -38,6 +38,7 @@ static bool add_number(const copy *c, const vel_field *f) {
 
 static bool add_name(const copy *c, const vel_field *f) {
     uint32_t size = f->name_size;
+    if (f->number && f->number > names_count(c->names)) return false;  /* a malformed body */
     const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
     if ((size && *name == MARKER_NAME) || !add_varint(c->out, 0) || !add_varint(c->out, size) ||
         buffer_reserve(c->out, size))

@@ -200,7 +200,8 @@ class _Start:
         if isinstance(first, Count) and not self._is_sliced:
             summary = first.result(collection.count(self.filter))
         elif isinstance(collection, Queries):
-            native = compile_group(self.rest, self._database.now, self._may_join)
+            by_id = not self.filter and not self._is_sliced
+            native = compile_group(self.rest, self._database.now, self._may_join, by_id)
             if native is not None:
                 summary, count = self._native_summary(collection, native), len(native.stages)
         elif isinstance(first, Group) and not self._is_sliced:

@@ -870,7 +870,8 @@ class Collection(MutableMapping[str, Any]):
         - `why`: the reason for choosing the plan, as text.
         - `candidates`: the plans that were considered.
         - `pipeline`: only for a pipeline. `pushed_down` lists the leading stages that run as the
-          query, and `remaining` the stages through which its result streams.
+          query, and `remaining` the stages through which its result streams. `native` lists the
+          stages of both kinds that run in C.
 
         On MongoDB, the report has no `bounds`, `estimate` and `candidates`. Instead, `mongodb` has
         the part of the query that the server runs, and `engine` the part that the client finishes.
@@ -1402,7 +1403,7 @@ class Collection(MutableMapping[str, Any]):
         paths: list[str],
         fields: list[tuple[str, str, int, Any]],
     ) -> list[dict[str, Any]] | None:
-        """Run a simple $group (embedded/group_pushdown.py) in one pass, or return None."""
+        """Run a simple $group (simple_group.py) on the backend's server, or return None."""
         return None
 
     def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:

@@ -88,7 +88,7 @@ class NativeGroup:
                     if not added:
                         self._add_declined(batch[:taken])
                     del batch[:taken]
-            return self.evaluator.groups()
+            return self._groups()
         except (DeclinedError, UnsupportedError):
             return None
 
@@ -97,7 +97,7 @@ class NativeGroup:
         try:
             self._load_joins()
             self.evaluator.scan(filter, self._add_scanned)
-            return self.evaluator.groups()
+            return self._groups()
         except (DeclinedError, UnsupportedError):
             return None
 
@@ -114,19 +114,36 @@ class NativeGroup:
     def _add_declined(self, documents: list[Document]) -> None:
         if self._native.joins:
             raise DeclinedError  # each call would build the join's table again
-        stage, key, _, operators = self._grouping
-        for row in run_stages(self._native.stages[:-1], as_fields(documents)):
-            values = []
-            if stage is not None:
-                id = stage.key(row, {})
-                if isinstance(key, list):
-                    values = [id.get(name, MISSING) for name in key]
-                elif key:
-                    values = [id]
-                for field, operator in zip(stage.fields, operators):
-                    if operator:  # a count has no input
-                        values.append(field.accumulated.expression(row, {}))
-            self.evaluator.add_row([encoded_value(value) for value in values])
+        for document in documents:
+            rows = run_stages(self._native.stages[:-1], as_fields([document]))
+            for position, row in enumerate(rows):
+                values = self._outputs(row, document.id, position)
+                self.evaluator.add_row([encoded_value(value) for value in values])
+
+    def _outputs(self, row: Fields, id: str, position: int) -> list[Any]:
+        """Evaluate the program's outputs for one of a document's rows."""
+        stage, key, _, operators, ranked = self._grouping
+        if stage is None:
+            return []
+        value = stage.key(row, {})
+        if isinstance(key, list):
+            values = [value.get(name, MISSING) for name in key]
+        else:
+            values = [value] if key else []
+        for field, operator in zip(stage.fields, operators):
+            value = field.accumulated.expression(row, {})
+            if field.name in ranked:
+                value = [id, position, None if value is MISSING else value]
+            if operator:  # a count has no input
+                values.append(value)
+        return values
+
+    def _groups(self) -> list[Fields]:
+        groups = self.evaluator.groups()
+        for name in self._grouping.ranked:
+            for group in groups:
+                group[name] = group[name][-1]
+        return groups
 
 
 def scan_groups(

@@ -274,6 +274,3 @@ cdef int sort_fields(vel_sort *s, object order) except -1:
 
 cdef uint64_t add_saturated(uint64_t a, uint64_t b) noexcept:
     return a + b if b <= UINT64_MAX - a else UINT64_MAX
-
-
-include "evaluator.pxi"

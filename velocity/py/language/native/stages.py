@@ -31,6 +31,7 @@ from velocity.py.language.operators import has_operators
 
 GROUP_INPUTS_MAX = 256  # parts of the key and fields together
 _ORDERED = frozenset({"$first", "$last", "$push", "$addToSet"})
+_RANKED = {"$first": "$min", "$last": "$max"}
 _JOIN_OPTIONS = frozenset({"from", "localField", "foreignField", "as"})
 
 Path = tuple[str, ...]
@@ -44,6 +45,7 @@ class Grouping(NamedTuple):
     key: list[str] | bool  # the names of a compound key, or whether there is a key
     fields: list[str]
     operators: bytes  # by field: its position in ACCUMULATORS
+    ranked: frozenset[str] = frozenset()  # the fields that accumulate [id, positions..., value]
 
     @property
     def is_ordered(self) -> bool:
@@ -70,12 +72,17 @@ class NativeStages(NamedTuple):
     now: datetime  # the value of $$NOW
 
 
-def compile_group(stages: Sequence[Stage], now: datetime, may_join: MayJoin) -> NativeStages | None:
-    """Compile the stages up to the first that groups or counts, or else return None."""
+def compile_group(
+    stages: Sequence[Stage], now: datetime, may_join: MayJoin, by_id: bool = False
+) -> NativeStages | None:
+    """Compile the stages up to the first that groups or counts, or else return None.
+
+    With `by_id`, $first and $last refer to id order, in whichever order the documents arrive.
+    """
     for at, stage in enumerate(stages):
         if isinstance(stage, (Group, SortByCount, Count)):
             try:
-                return _Compiler(now, may_join).grouped(stages[: at + 1])
+                return _Compiler(now, may_join).grouped(stages[: at + 1], by_id)
             except (UnsupportedError, RecursionError):
                 break
         if not isinstance(stage, (Match, Reshape, Unwind, Lookup)):
@@ -105,15 +112,16 @@ class _Compiler:
         self._wanted: frozenset[str] | None = None  # the stored fields that remain; None: all
         self._changed: dict[Path, int] = {}  # the registers that hide stored values
         self._edits: list[tuple[int, Any, int]] = []  # as in Reshaping, but with registers
+        self._positions: list[int] = []  # the registers of each $unwind's index
         self._filters: list[Filter] = []
         self._joins: list[tuple[str, bytes]] = []
 
-    def grouped(self, stages: Sequence[Stage]) -> NativeStages:
+    def grouped(self, stages: Sequence[Stage], by_id: bool) -> NativeStages:
         for stage in stages[:-1]:
             self._stage(stage)
         last = stages[-1].group if isinstance(stages[-1], SortByCount) else stages[-1]
         if isinstance(last, Group):
-            grouping, outputs = self._group(last)
+            grouping, outputs = self._group(last, by_id)
         else:
             grouping, outputs = Grouping(None, False, ["count"], b"\0"), []
         code = self._program.code(outputs)
@@ -241,6 +249,7 @@ class _Compiler:
         items = self._read(stage.parts, strict=True)
         item = self._program.add(Op.UNWIND, items, first=stage.preserve)
         position = self._program.add(Op.POSITION)
+        self._positions.append(position)
         if len(stage.parts) > 1 and self._may_join is not None:
             self._assign(tuple(stage.parts), item)
         else:
@@ -259,7 +268,7 @@ class _Compiler:
         self._joins.append((spec["from"], encoded_path([spec["foreignField"]])))
         self._set(spec["as"], found)
 
-    def _group(self, stage: Group) -> tuple[Grouping, list[int]]:
+    def _group(self, stage: Group, by_id: bool) -> tuple[Grouping, list[int]]:
         spec, compile = stage.key_spec, self._expressions.compile
         key: list[str] | bool
         if isinstance(spec, Mapping) and spec and not has_operators(spec):
@@ -268,7 +277,7 @@ class _Compiler:
             key, outputs = spec is not None, [] if spec is None else [compile(spec)]
         if len(outputs) + len(stage.fields) > GROUP_INPUTS_MAX:
             raise UnsupportedError
-        operators = bytearray()
+        operators, ranked = bytearray(), set()
         for field in stage.fields:
             [(operator, argument)] = field.spec.items()
             if operator not in ACCUMULATORS:
@@ -277,8 +286,13 @@ class _Compiler:
                 [argument] = argument
             if operator == "$sum" and type(argument) is int and argument == 1:
                 operator = "$count"
-            operators.append(ACCUMULATORS.index(operator))
             if operator != "$count":
                 outputs.append(compile(argument))
+            if by_id and operator in _RANKED:
+                rank = self._program.add(Op.ID), *self._positions
+                outputs[-1] = self._program.add(Op.LIST, *rank, outputs[-1])
+                operator = _RANKED[operator]
+                ranked.add(field.name)
+            operators.append(ACCUMULATORS.index(operator))
         names = [field.name for field in stage.fields]
-        return Grouping(stage, key, names, bytes(operators)), outputs
+        return Grouping(stage, key, names, bytes(operators), frozenset(ranked)), outputs
