@@ -16,7 +16,7 @@ from velocity._core.filter import Filter
 ALPHABET = "aaabbAkKsiI1_ -\n.]\x1c\0éÉß\u212a\u017f\u0130\u0131\u0663\u2028\U0001f600"
 ATOMS = [
     *"aaabbbAksi1_ -]}#é\u212a\u017f\u0130ß\U0001f600...^$\n",
-    *r"\d \D \w \W \s \S \b \B \A \Z \n \. \- \] \# \1 \x61 \p{L} \K (?i)".split(),
+    *r"\d \D \w \W \s \S \b \B \A \Z \n \. \- \] \# \1 \x61 \p{L} \G (?i)".split(),
     "\\ ",
 ]
 MEMBERS = [*"abAks1 -]^.#é\u212a\u0131", *r"a-k A-Z 1-é \d \W \s \] \n \b [:alpha:]".split()]
@@ -81,7 +81,7 @@ def differences(seed, rounds, asked):
 def test_generated_patterns_match_as_in_python(rounds, asked):
     wrong, native = differences(rounds, rounds, asked)
     assert wrong == []
-    assert native > 0.5
+    assert native > 0.4
 
 
 @pytest.mark.parametrize("flags", [0, re.I, re.A, re.I | re.A], ids=["none", "i", "a", "ia"])

@@ -2,6 +2,7 @@
 #include "log/log.h"
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/report.h"
 #include "log/manifest.h"
@@ -223,6 +224,20 @@ vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bo
     return status;
 }
 
+/* Every sync write-protects the header's page, and a system call costs less than the page fault of
+ * a mapped write. A failure is harmless: the other slot remains, and later frames record the same.
+ * Requires: the caller is the sync leader. */
+static void store_watermark(vel_log *log, pthread_mutex_t *commit_lock, const vel_segment *s,
+                            uint64_t seq) {
+    uint8_t header[SEGMENT_HEADER_SIZE];
+    pthread_mutex_lock(commit_lock);
+    int slot = log->watermark_slot ^= 1;
+    pthread_mutex_unlock(commit_lock);
+    uint32_t at = segment_watermark_at(slot);
+    segment_watermark_write(header, slot, seq, s->salt);
+    RETRY_INTERRUPTED(pwrite(s->fd, header + at, WATERMARK_SIZE, at));
+}
+
 /* Requires: the caller is the sync leader. */
 static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
     vel_segment **list = NULL;
@@ -252,13 +267,8 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
     if (!status && count) {
         /* Set `synced` only now: log_discard must keep exactly the frames that count as durable. */
         for (uint32_t i = 0; i < count; i++) list[i]->synced = tails[i];
-        pthread_mutex_lock(commit_lock);
-        vel_segment *s = list[count - 1];
-        if (s->map && !log->unlisted) {
-            segment_watermark_write(s->map, log->watermark_slot ^= 1, seq, s->salt);
-            restore_map(log, s);
-        }
-        pthread_mutex_unlock(commit_lock);
+        const vel_segment *s = list[count - 1];
+        if (s->map && !log->unlisted) store_watermark(log, commit_lock, s, seq);
         atomic_set_release(&log->durable_seq, seq);
     }
     free(list);

@@ -3,8 +3,6 @@
 
 #include "value/names.h"
 
-#define WATERMARK_AT 64u
-#define WATERMARK_SIZE 16u
 
 static const char SEGMENT_MAGIC[8] = {'V', 'E', 'L', 'S', 'E', 'G', '0', '1'};
 
@@ -43,7 +41,7 @@ void segment_header_write(uint8_t *to, const segment_header *h) {
 }
 
 void segment_watermark_write(uint8_t *header, int slot, uint64_t durable_seq, uint64_t salt) {
-    uint8_t *to = header + WATERMARK_AT + WATERMARK_SIZE * (uint32_t)(slot & 1);
+    uint8_t *to = header + segment_watermark_at(slot);
     store_u64(to, durable_seq);
     store_u64(to + 8, xxh3_64(to, 8, salt));
 }

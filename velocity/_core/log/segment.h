@@ -52,6 +52,8 @@
 
 #define SEGMENT_FORMAT 2
 #define SEGMENT_HEADER_SIZE 128u
+#define WATERMARK_AT 64u
+#define WATERMARK_SIZE 16u
 #define SEGMENT_SIZE_MAX ((uint64_t)1 << 30)
 #define FRAME_HEADER_SIZE 24u
 #define FRAME_LAG_MAX UINT32_MAX
@@ -97,6 +99,9 @@ VEL_INLINE bool segment_was_listed(const segment_header *h) {
 /* Whether the header is truncated or has a bad checksum. If the manifest does not list the segment,
  * a crash interrupted its creation, and nothing in it was synced. */
 bool segment_header_torn(const uint8_t *from, size_t size);
+VEL_INLINE uint32_t segment_watermark_at(int slot) {
+    return WATERMARK_AT + WATERMARK_SIZE * (uint32_t)(slot & 1);
+}
 void segment_watermark_write(uint8_t *header, int slot, uint64_t durable_seq, uint64_t salt);
 
 /* One operation. `at` is its offset in the file (multiple of 8). */
