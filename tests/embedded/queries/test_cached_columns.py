@@ -107,3 +107,15 @@ def test_columns_are_evicted_for_documents():
             assert cached(db) == 0
             counts.append(len(users))
     assert counts[1] == pytest.approx(counts[0], rel=0.01)
+
+
+def test_a_column_that_exceeds_the_budget_is_not_filled_again(tmp_path):
+    """Each attempt would cost more than a scan, and discard the other columns."""
+    with velocity.open(tmp_path, storage_mode="persistent", cache_size=1) as db:
+        users = db.create_collection("users")
+        users.put_many((f"u{n}", {"n": n, "text": f"{n:0250}"}) for n in range(2 * COUNT))
+        for query in [{"text": {"$gt": ""}}] * 2 + [{"n": {"$gte": 0}}] * 2:
+            assert users.count(query) == 2 * COUNT
+        before = cached(db)
+        assert users.count({"text": {"$gt": ""}}) == 2 * COUNT
+        assert cached(db) == before > COUNT * 9

@@ -110,6 +110,16 @@ static vel_status track_changes(vel_engine *e, vel_collection *c) {
     return VEL_OK;
 }
 
+/* The dictionaries exceed the memory budget. Stop caching the largest, or every request would fill
+ * and discard it again. */
+static void reject_largest(column_cache *x) {
+    cached_column *largest = x->columns;
+    for (uint32_t i = 1; i < x->count; i++)
+        if (codes_memory(&x->columns[i].codes) > codes_memory(&largest->codes))
+            largest = &x->columns[i];
+    if (largest->codes.count) largest->uncacheable = true;
+}
+
 vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     column_cache *x = c->columns;
     vel_error error;
@@ -129,7 +139,7 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
     if (!status && !any) status = VEL_NOT_FOUND;
     /* Charge for the distinct values, whose size is now known. */
-    if (!status) status = column_cache_reserve(e, c, x->capacity);
+    if (!status && (status = column_cache_reserve(e, c, x->capacity))) reject_largest(x);
     background_wake_flusher(e);  /* the flusher frees idle columns */
     return status;
 }
