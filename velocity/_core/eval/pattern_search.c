@@ -16,7 +16,7 @@ static bool contains(const uint8_t *text, size_t size, const pattern_literal *li
     }
     for (size_t final = size - last - 8;; at = at + 8 < final ? at + 8 : final) {
         uint64_t differ = (load_u64(text + at) ^ firsts) | (load_u64(text + at + last) ^ lasts);
-        uint64_t same = (differ - EACH_BYTE) & ~differ & EACH_BYTE << 7;  /* has all zero bytes */
+        uint64_t same = (differ - EACH_BYTE) & ~differ & EACH_BYTE << 7;
         for (; same; same &= same - 1) {
             const uint8_t *candidate = text + at + __builtin_ctzll(same) / 8;
             size_t i = 0;
