@@ -172,3 +172,14 @@ def test_tasks_time_out_and_stop_when_they_are_cancelled(scratch):
             assert {each.id: each.to_dict() for each in await items.find()} == DOCUMENTS
 
     run_async(main())
+
+
+@pytest.mark.needs("atomic", "queries_in_transactions")
+def test_a_transaction_continues_after_a_timeout(db):
+    with db.transaction() as transaction:
+        transaction.put("items", "new", {"n": 3})
+        for call in (transaction.find, transaction.find_one, transaction.count):
+            with pytest.raises(QueryTimeoutError):
+                call("items", ENDLESS_FILTER, timeout=SHORT)
+        assert transaction.count("items", timeout=LONG) == 4
+    assert len(db["items"]) == 4

@@ -35,9 +35,11 @@ from velocity._core.errors import (
 )
 from velocity._core.filter import Filter
 from velocity._core.foreign import Fields, TimeToLive, plain
+from velocity._core.limits import within
 from velocity.py.api.backend import Op
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Timeout
 from velocity.py.api.overlay import OverlayScan, Page
 from velocity.py.api.swap import Swap, checked_object, value_of
 from velocity.py.language.arguments import checked_count, id_range
@@ -375,6 +377,8 @@ class Transaction:
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
+        *,
+        timeout: Timeout = None,
     ) -> QueryResult:
         """Return the matching documents, including the transaction's writes so far.
 
@@ -389,7 +393,10 @@ class Transaction:
             limit: The maximum number of documents to return. None means no limit.
             offset: The number of matching documents to skip.
             fields: The fields to return, as for `Collection.find`.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
+        if timeout is not None:
+            return within(timeout, self.find, collection, filter, sort, limit, offset, fields)
         return self._find(collection, filter, sort, limit, offset, fields, counted=True)
 
     def _find(
@@ -427,6 +434,7 @@ class Transaction:
         sort: str | Sequence[Any] | None = None,
         *,
         fields: Iterable[str] | None = None,
+        timeout: Timeout = None,
     ) -> Document | None:
         """Return the first document that `find` would return, or None.
 
@@ -436,10 +444,13 @@ class Transaction:
                 documents.
             sort: The sort order, as for `Collection.find`.
             fields: The fields to return, as for `Collection.find`.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
-        return next(iter(self._find(collection, filter, sort, 1, 0, fields)), None)
+        return next(iter(within(timeout, self._find, collection, filter, sort, 1, 0, fields)), None)
 
-    def count(self, collection: str, filter: Mapping[str, Any] | None = None) -> int:
+    def count(
+        self, collection: str, filter: Mapping[str, Any] | None = None, *, timeout: Timeout = None
+    ) -> int:
         """Return the number of matching documents, including the transaction's writes so far.
 
         After this call, any change to the collection by another writer makes the commit fail with
@@ -449,7 +460,10 @@ class Transaction:
             collection: The name of the collection.
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
+            timeout: The time limit of this call, in seconds. None means no limit.
         """
+        if timeout is not None:
+            return within(timeout, self.count, collection, filter)
         total = self._db._traced(self._observed(collection)).count(filter)
         written = self._written.get(collection)
         if written:
