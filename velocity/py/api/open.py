@@ -42,17 +42,13 @@ def open(
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
 
-    This is short for `VelocityDB(Config(...))`.
-
     Args:
         data_dir: The data directory. None or `":memory:"` keeps all data in memory.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`. The default
             is `"memory-first"` with a data directory, and `"memory-only"` without one.
         default_consistency: The consistency level of new collections that do not specify one.
-        cache_size: The size of the cache in the `hybrid` and `persistent` modes and with
-            `read_only`, in MiB (100 by default) or as a string such as `"2GiB"`.
-        max_memory: The memory limit in the `memory-only` and `memory-first` modes, in bytes or as
-            a string such as `"64MB"`. A write that would exceed it raises `MemoryLimitError`.
+        cache_size: The cache of `hybrid`, `persistent` and `read_only`, in MiB or as `"2GiB"`.
+        max_memory: The memory limit of `memory-only` and `memory-first`, in bytes or as `"64MB"`.
         evict: In an in-memory database, evict the least used documents at `max_memory`.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.
         flush_interval: Seconds of writes that a crash can lose, in `memory-first` and `hybrid`.
@@ -73,7 +69,7 @@ def open(
         **unknown: Not accepted. Any other keyword raises `ConfigError`.
 
     Returns:
-        The database. Close it when you are done, or use it in a `with` block.
+        The database, as from `VelocityDB(Config(...))`. Close it, or use it in a `with` block.
 
     Raises:
         ConfigError: A setting is unknown or invalid.
@@ -88,6 +84,29 @@ def open(
         ...     db.create_collection("users").put("ada", {"age": 36})
         1
     """
-    settings = dict(locals())  # the arguments are those of Config
-    del settings["unknown"]
-    return VelocityDB(Config(**settings, **unknown))
+    config = Config(
+        data_dir,
+        storage_mode=storage_mode,
+        default_consistency=default_consistency,
+        cache_size=cache_size,
+        max_memory=max_memory,
+        evict=evict,
+        sync_writes=sync_writes,
+        flush_interval=flush_interval,
+        replication_factor=replication_factor,
+        quorum_size=quorum_size,
+        cluster=cluster,
+        create=create,
+        lock_timeout=lock_timeout,
+        read_only=read_only,
+        share=share,
+        timeout=timeout,
+        default=default,
+        tracing=tracing,
+        slow_query=slow_query,
+        access=access,
+        query_timeout=query_timeout,
+        query_memory=query_memory,
+        **unknown,
+    )
+    return VelocityDB(config)
