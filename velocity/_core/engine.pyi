@@ -425,7 +425,13 @@ class QueryBase(QueryExecutor):
     @property
     def _usable(self) -> dict[None, Any]:
         """One entry, under the key None: (index version, the indexes that plans may use)."""
-    def count(self, filter: Mapping[str, Any] | None = None, *, consistency: Any = None) -> int: ...
+    def count(
+        self,
+        filter: Mapping[str, Any] | None = None,
+        *,
+        consistency: Any = None,
+        timeout: float | timedelta | None = None,
+    ) -> int: ...
     def _count_cached(self, filter: Mapping[str, Any], monitored: bool = False) -> int | None:
         """Count the matches with a cached plan, or return None if there is none."""
     def find(
@@ -437,6 +443,7 @@ class QueryBase(QueryExecutor):
         fields: Iterable[str] | None = None,
         *,
         consistency: Any = None,
+        timeout: float | timedelta | None = None,
     ) -> QueryResult: ...
     def find_one(
         self,
@@ -445,6 +452,7 @@ class QueryBase(QueryExecutor):
         *,
         fields: Iterable[str] | None = None,
         consistency: Any = None,
+        timeout: float | timedelta | None = None,
     ) -> Document | None: ...
     def find_one_and_update(
         self,
@@ -458,6 +466,7 @@ class QueryBase(QueryExecutor):
         ttl: TimeToLive | None = None,
         array_filters: _Objects | None = None,
         consistency: Any = None,
+        timeout: float | timedelta | None = None,
     ) -> Document | None: ...
     def _claim_nowait(
         self,
