@@ -17,7 +17,7 @@ from support.cluster.clusters import blocked_syncs
 from support.faults import fault
 from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, uses_thread, without_thread
-from support.waiting import attempts, run_async, wait_until_set
+from support.waiting import attempts, eventually, run_async
 from velocity._core.engine import count_calls
 
 MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
@@ -209,6 +209,11 @@ def test_an_inline_write_that_is_cancelled_has_not_happened(run):
     run(test)
 
 
+async def until_claimed(jobs):
+    """A write is visible while it waits for its sync."""
+    await asyncio.to_thread(eventually, lambda: jobs._sync["j0"]["state"] == "run")
+
+
 def test_a_cancelled_task_gets_the_document_that_it_has_claimed(run):
     async def test(db, jobs):
         claimed = []
@@ -217,9 +222,9 @@ def test_a_cancelled_task_gets_the_document_that_it_has_claimed(run):
             claimed.append(await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, "n"))
             await asyncio.Event().wait()
 
-        with blocked_syncs(".seg") as syncing:
+        with blocked_syncs(".seg"):
             task = asyncio.create_task(work())
-            await asyncio.to_thread(wait_until_set, syncing)
+            await until_claimed(jobs)
             for _ in range(2):
                 task.cancel()
                 await asyncio.sleep(0)
@@ -243,8 +248,8 @@ def test_a_cancelled_claim_without_a_match_raises_the_cancellation(run):
 @pytest.mark.skipif(not hasattr(asyncio, "timeout"), reason="requires Python 3.11")
 def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
     async def test(db, jobs):
-        async def expire(limit, syncing):
-            await asyncio.to_thread(wait_until_set, syncing)
+        async def expire(limit):
+            await until_claimed(jobs)
             limit.reschedule(0)
             await asyncio.sleep(0)
             await asyncio.sleep(0)
@@ -252,7 +257,8 @@ def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
 
         blocked = blocked_syncs(".seg")
         async with asyncio.timeout(None) as limit:
-            expiring = asyncio.create_task(expire(limit, blocked.__enter__()))
+            blocked.__enter__()
+            expiring = asyncio.create_task(expire(limit))
             job = await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, "n")
         await expiring
         await asyncio.sleep(0)

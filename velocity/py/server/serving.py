@@ -233,6 +233,7 @@ class Server:
                 try:
                     reply = guard.answer(request.payload, session)
                 except WatchIsIdle as waiting:
+                    request.suspend()
                     self._idle_watches.add(waiting.request, request)
                     continue
                 if reply[0] == RESULT:

@@ -40,6 +40,7 @@ cdef extern from "serve/server.h" nogil:
     vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
                            uint32_t count, const vel_buffer *refusals, int64_t stall_timeout,
                            vel_mark *marks, vel_server **out, vel_error *error)
+    void mark_leave()
     void server_work_on(vel_server *s, const vel_job *job)
     vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)
     bint server_is_backlogged(vel_server *s, server_queue queue)
@@ -163,6 +164,10 @@ cdef class Request:
         """Mark the request as being executed by this thread."""
         self._begun = True
         server_work_on(self._server.s, self.job)
+
+    def suspend(self):
+        """Stop attributing this thread's writes to the request, which another thread answers."""
+        mark_leave()
 
     cpdef finish(self):
         """Send the reply of a slow query. Idempotent."""
