@@ -146,10 +146,14 @@ class Engine:
     def stats(self) -> dict[str, Any]: ...
     def health(self) -> dict[str, str]: ...
 
+class WouldBlock(BaseException):
+    """A call of an inline handle would have had to wait, and has had no effect."""
+
 class CollectionBase:
     """The hot methods of a Collection, which call the core directly."""
     def __init__(self, engine: Engine, name: str) -> None:
         """Raises NotFoundError if the collection does not exist."""
+    _waiting: Any
     _moved: Any  # in a forked child of a sharing owner: the replacement handle
     _intercepts: bool
     @property
@@ -468,19 +472,7 @@ class QueryBase(QueryExecutor):
         consistency: Any = None,
         timeout: float | timedelta | None = None,
     ) -> Document | None: ...
-    def _claim_nowait(
-        self,
-        filter: Mapping[str, Any] | None,
-        update: Mapping[str, Any] | _Objects,
-        sort: Any = None,
-        upsert: bool = False,
-        return_new: bool = True,
-        *,
-        fields: Iterable[str] | None = None,
-        ttl: TimeToLive | None = None,
-        array_filters: _Objects | None = None,
-        consistency: Any = None,
-    ) -> Document | None: ...
+    def _inline_handle(self, kind: type[Any], default: Any) -> Any: ...
     def _shape(self, filter: Any, sort: Any, all: bool = False) -> Any:
         """Return the query's shape for _cache_plan, or None if its plan cannot be cached.
 
@@ -958,6 +950,8 @@ class Request:
     seconds: float  # the duration of a slow query
     def begin(self) -> None:
         """Mark the request as being executed by this thread."""
+    def suspend(self) -> None:
+        """Stop attributing this thread's writes to the request, which another thread answers."""
     def finish(self) -> None:
         """Send the reply of a slow query, which the core has executed."""
     def restrict(self, reads: bool, writes: bool) -> None: ...
