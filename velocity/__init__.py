@@ -70,46 +70,46 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity.py.api.collection import Collection
-from velocity.py.api.connect import connect
-from velocity.py.api.cursor import Cursor
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
-from velocity.py.api.transaction import Transaction
-from velocity.py.api.typed import TypedCollection, TypedResult
-from velocity.py.backup.create import BackupReport
-from velocity.py.backup.repair import repair
-from velocity.py.backup.restore import restore
-from velocity.py.backup.verify import verify
-from velocity.py.config.access import Grant
-from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.config.settings import Config
-from velocity.py.config.tls import TLSConfig
-from velocity.py.copying.copy import copy
-from velocity.py.embedded.watch import Watch
-from velocity.py.records.change_event import ChangeEvent
-from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency, StorageMode
-from velocity.py.records.index_info import IndexInfo
-from velocity.py.records.operation import BatchOperation
-from velocity.py.records.query import Query
-from velocity.py.records.replica_check import ReplicaCheck
-from velocity.py.records.results import (
-    CASRequest,
-    Compare,
-    Health,
-    RepairReport,
-    Stats,
-    TransactResult,
-    VerifyReport,
-)
-from velocity.py.records.search_hit import SearchHit
-from velocity.py.schema.definition import Field, FieldType, Schema
-from velocity.py.server.serve import serve
 
 if TYPE_CHECKING:
     from velocity import aio as aio
     from velocity import backend as backend
     from velocity import colonyos as colonyos
+    from velocity.py.api.connect import connect
+    from velocity.py.api.cursor import Cursor
+    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.typed import TypedCollection, TypedResult
+    from velocity.py.backup.create import BackupReport
+    from velocity.py.backup.repair import repair
+    from velocity.py.backup.restore import restore
+    from velocity.py.backup.verify import verify
+    from velocity.py.config.access import Grant
+    from velocity.py.config.cluster import ClusterConfig, Member
+    from velocity.py.config.tls import TLSConfig
+    from velocity.py.copying.copy import copy
+    from velocity.py.embedded.watch import Watch
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.copying import CopyProgress, CopyReport
+    from velocity.py.records.index_info import IndexInfo
+    from velocity.py.records.operation import BatchOperation
+    from velocity.py.records.query import Query
+    from velocity.py.records.replica_check import ReplicaCheck
+    from velocity.py.records.results import (
+        CASRequest,
+        Compare,
+        Health,
+        RepairReport,
+        Stats,
+        TransactResult,
+        VerifyReport,
+    )
+    from velocity.py.records.search_hit import SearchHit
+    from velocity.py.schema.definition import Field, FieldType, Schema
+    from velocity.py.server.serve import serve
 
 __version__ = "0.2.0"
 
@@ -179,10 +179,58 @@ __all__ = [
     "verify",
 ]
 
+# These are imported on first use, to keep startup fast. Modules are relative to velocity.py.
+_SUBMODULES = ("aio", "backend", "colonyos")
+_MODULE_OF = {
+    "BackupReport": "backup.create",
+    "BatchOperation": "records.operation",
+    "CASRequest": "records.results",
+    "ChangeEvent": "records.change_event",
+    "ClusterConfig": "config.cluster",
+    "Compare": "records.results",
+    "CopyProgress": "records.copying",
+    "CopyReport": "records.copying",
+    "Cursor": "api.cursor",
+    "Field": "schema.definition",
+    "FieldType": "schema.definition",
+    "Grant": "config.access",
+    "Health": "records.results",
+    "IndexInfo": "records.index_info",
+    "Member": "config.cluster",
+    "Query": "records.query",
+    "RepairReport": "records.results",
+    "ReplicaCheck": "records.replica_check",
+    "Schema": "schema.definition",
+    "SearchHit": "records.search_hit",
+    "Stats": "records.results",
+    "TLSConfig": "config.tls",
+    "TransactResult": "records.results",
+    "Transaction": "api.transaction",
+    "TypedCollection": "api.typed",
+    "TypedResult": "api.typed",
+    "VerifyReport": "records.results",
+    "Watch": "embedded.watch",
+    "connect": "api.connect",
+    "copy": "copying.copy",
+    "repair": "backup.repair",
+    "restore": "backup.restore",
+    "serve": "server.serve",
+    "verify": "backup.verify",
+}
 
-def __getattr__(name: str) -> Any:
-    if name in ("aio", "backend", "colonyos"):  # imported on first use, to keep startup fast
-        import importlib
 
-        return importlib.import_module(f"velocity.{name}")
-    raise AttributeError(f"module 'velocity' has no attribute {name!r}")
+def __dir__() -> list[str]:
+    return sorted({*globals(), *_MODULE_OF})
+
+
+if not TYPE_CHECKING:  # so that type checkers report unknown names
+
+    def __getattr__(name: str) -> Any:
+        from importlib import import_module
+
+        if name in _SUBMODULES:
+            return import_module(f"velocity.{name}")
+        if name not in _MODULE_OF:
+            raise AttributeError(f"module 'velocity' has no attribute {name!r}")
+        value = globals()[name] = getattr(import_module(f"velocity.py.{_MODULE_OF[name]}"), name)
+        return value

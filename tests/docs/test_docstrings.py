@@ -27,8 +27,8 @@ MODULES = ("velocity", "velocity.aio", "velocity.backend", "velocity.colonyos")
 RETURNED = (
     "velocity.py.aio.cluster.AsyncCluster",
     "velocity.py.api.cluster.Cluster",
-    "velocity.py.api.memoize.CacheInfo",
-    "velocity.py.api.memoize.Memoized",
+    "velocity.py.api.memoized.CacheInfo",
+    "velocity.py.api.memoized.Memoized",
     "velocity.py.monitoring.metrics.Metrics",
     "velocity.py.server.serving.Server",
 )

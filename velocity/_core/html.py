@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from html import escape
 from typing import Any
 
 CELL_MAX = 100  # characters
@@ -12,6 +11,8 @@ ROWS_MAX = 50
 
 def table(documents: Iterable[Any], more: str = "") -> str:
     """Render a row per document and a column per field, escaping all text. `more` is a footer."""
+    from html import escape
+
     documents = list(documents)
     rows = [{"id": document.id, **document.fields} for document in documents[:ROWS_MAX]]
     names = list(dict.fromkeys(name for row in rows for name in row))
@@ -26,6 +27,8 @@ def table(documents: Iterable[Any], more: str = "") -> str:
 
 
 def _cell(row: dict[str, Any], name: str) -> str:
+    from html import escape
+
     if name not in row:
         return ""
     value = row[name]

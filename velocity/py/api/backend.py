@@ -15,19 +15,19 @@ from typing import TYPE_CHECKING, Any, Protocol
 from velocity._core.document import Document
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default, Fields, TimeToLive
-from velocity.py.api.cluster import Cluster
 from velocity.py.api.methods import Call
-from velocity.py.backup.create import BackupReport
 from velocity.py.config.settings import Config
-from velocity.py.embedded.watch import Watch
-from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
-from velocity.py.records.index_info import IndexDefinition, IndexInfo
-from velocity.py.records.results import Health, Stats
-from velocity.py.schema.definition import Schema
 
 if TYPE_CHECKING:
+    from velocity.py.api.cluster import Cluster
     from velocity.py.api.collection import Collection
+    from velocity.py.backup.create import BackupReport
+    from velocity.py.embedded.watch import Watch
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.index_info import IndexDefinition, IndexInfo
+    from velocity.py.records.results import Health, Stats
+    from velocity.py.schema.definition import Schema
 
 Op = tuple[str, "Collection", str | None, Fields | None, TimeToLive | None, int | None]
 """One condition or write of `Backend.apply`: `(kind, collection, id, fields, ttl, expected)`.
@@ -105,10 +105,14 @@ class Admin:
 
     def stats(self) -> Stats:
         """Implement `VelocityDB.stats`. By default, all counters are 0."""
+        from velocity.py.records.results import Stats
+
         return Stats()
 
     def health(self) -> Health:
         """Implement `VelocityDB.health`. By default, there are no checks."""
+        from velocity.py.records.results import Health
+
         return Health.of({})
 
     def calls(self) -> dict[str, dict[str, Any]]:

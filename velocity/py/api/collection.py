@@ -21,8 +21,7 @@ from collections.abc import (
     ValuesView,
 )
 from contextlib import AbstractContextManager, closing
-from html import escape
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, ColumnsBase, QueryResult, Scan, cas_result_of
@@ -48,25 +47,31 @@ from velocity.py.api.bulk import (
     write_all,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
-from velocity.py.api.distinct import distinct
 from velocity.py.api.methods import Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.swap import checked_swap, value_of
-from velocity.py.embedded import columns
 from velocity.py.embedded.indexes import IndexFields, index_definition
-from velocity.py.embedded.watch import Watch
-from velocity.py.language.arguments import Sort, checked_count, checked_filter, id_range, sort_of
+from velocity.py.language.arguments import (
+    Sort,
+    checked_count,
+    checked_filter,
+    has_operators,
+    id_range,
+    sort_of,
+)
 from velocity.py.language.id_field import ID
-from velocity.py.language.operators import has_operators
 from velocity.py.language.projections import Project, part_of, projection_of, returned_part
-from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency, choices
-from velocity.py.records.index_info import IndexInfo
-from velocity.py.records.results import CASRequest
-from velocity.py.records.search_hit import SearchHit
 from velocity.py.runtime.threads import native_lock
-from velocity.py.schema.definition import Schema, schema_of
 from velocity.py.values.ids import new_id
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.watch import Watch
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.index_info import IndexInfo
+    from velocity.py.records.results import CASRequest
+    from velocity.py.records.search_hit import SearchHit
+    from velocity.py.schema.definition import Schema
 
 T = TypeVar("T")
 
@@ -112,6 +117,8 @@ class Collection(MutableMapping[str, Any]):
 
     def _repr_html_(self) -> str:
         """Return a table of the first documents, for notebooks."""
+        from html import escape
+
         table: str = self.find(sort="_id", limit=10)._repr_html_()
         return f"{escape(repr(self))} {len(self):,} documents{table}"
 
@@ -160,6 +167,8 @@ class Collection(MutableMapping[str, Any]):
             SchemaError: Existing documents violate the new schema. The message lists some of them.
                 Nothing was changed.
         """
+        from velocity.py.schema.definition import schema_of
+
         self._backend.evolve(self, None if new_schema is None else schema_of(new_schema))
 
     @property
@@ -479,6 +488,8 @@ class Collection(MutableMapping[str, Any]):
             A `CASResult`, which is truthy if the document was written. A mismatch does not raise an
             exception.
         """
+        from velocity.py.records.results import CASRequest
+
         self._check_level(consistency, True)
         if not isinstance(id, str):
             if any(each is not None for each in (expected, value, expected_version)):
@@ -750,6 +761,8 @@ class Collection(MutableMapping[str, Any]):
             QueryError: The path or the filter is invalid.
             TypeError: `field` is not a string.
         """
+        from velocity.py.api.distinct import distinct
+
         self._check_level(consistency, False)
         return self._repeatable(lambda: distinct(self, field, filter))
 
@@ -1128,6 +1141,8 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The path is invalid.
         """
+        from velocity.py.embedded import columns
+
         return columns.column(path, *self._columnar("column", filter, [path]))
 
     @intercepted
@@ -1148,6 +1163,8 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
+        from velocity.py.embedded import columns
+
         return columns.to_arrow(fields, *self._columnar("to_arrow", filter, fields))
 
     @intercepted
@@ -1167,6 +1184,8 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
+        from velocity.py.embedded import columns
+
         columns.import_extra("pandas", "pandas")
         return self.to_arrow(fields, filter).to_pandas()
 
@@ -1194,6 +1213,8 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             SchemaError: A row cannot be stored. Earlier rows may have been stored.
         """
+        from velocity.py.embedded import columns
+
         return self._put_rows(lambda target: columns.put_arrow(target, data, id_field, timezone))
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
@@ -1242,6 +1263,8 @@ class Collection(MutableMapping[str, Any]):
         return filtered_writes.as_written(op, version)
 
     def _swap_request(self, request: Any, consistency: Any) -> CASResult:
+        from velocity.py.records.results import CASRequest
+
         if not isinstance(request, CASRequest):
             raise SchemaError(
                 f"id must be a string, got {request!r:.80} ({type(request).__name__})"
@@ -1436,6 +1459,8 @@ class Collection(MutableMapping[str, Any]):
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
         """An engine's collection that has the matching documents, and the filter left to apply."""
+        from velocity.py.embedded import columns
+
         names = columns.names_needed(fields)
         if filter is None:
             return columns.in_memory(self.name, checked(self.scan()), names), None
@@ -1449,6 +1474,8 @@ class Collection(MutableMapping[str, Any]):
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""
+        from velocity.py.embedded import columns
+
         staged = columns.in_memory(self.name, ())
         count = load(staged)
         put_in_chunks(self, Scan(staged, b"", None))

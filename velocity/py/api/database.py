@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
-from typing import Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
 
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
@@ -27,8 +27,6 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend, Capabilities
-from velocity.py.api.batch import apply_batch
-from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.memoize import memoize
@@ -37,20 +35,22 @@ from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
 from velocity.py.api.tracing import Tracer
-from velocity.py.api.transact import transact
 from velocity.py.api.transaction import DirectTransaction, Transaction
-from velocity.py.api.typed import TypedCollection
-from velocity.py.backup.create import BackupReport
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
-from velocity.py.monitoring.metrics import Metrics
 from velocity.py.records.enums import Consistency
-from velocity.py.records.index_info import IndexInfo
-from velocity.py.records.operation import BatchOperation
-from velocity.py.records.query import Query
-from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
 from velocity.py.runtime.aliases import with_aliases
 from velocity.py.runtime.threads import native_lock
-from velocity.py.schema.definition import Schema, schema_of
+
+if TYPE_CHECKING:
+    from velocity.py.api.cluster import Cluster
+    from velocity.py.api.typed import TypedCollection
+    from velocity.py.backup.create import BackupReport
+    from velocity.py.monitoring.metrics import Metrics
+    from velocity.py.records.index_info import IndexInfo
+    from velocity.py.records.operation import BatchOperation
+    from velocity.py.records.query import Query
+    from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+    from velocity.py.schema.definition import Schema
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -215,7 +215,11 @@ class VelocityDB:
                 existing collection.
             ConsistencyError: `consistency` differs from the level of the existing collection.
         """
-        requested = None if schema is None else schema_of(schema)
+        requested = None
+        if schema is not None:
+            from velocity.py.schema.definition import schema_of
+
+            requested = schema_of(schema)
         level = None if consistency is None else consistency_setting("consistency", consistency)
         backend, shard = self._backend, flag_setting("shard", shard)
         create = backend.create_collection if shard else backend.create_unsharded_collection
@@ -261,7 +265,11 @@ class VelocityDB:
         handle = self._handles.get(name) if isinstance(name, str) else None
         if handle is None or handle._stale:
             handle = self._refresh_handle(name)
-        return handle if type is None else TypedCollection(handle, type)
+        if type is None:
+            return handle
+        from velocity.py.api.typed import TypedCollection
+
+        return TypedCollection(handle, type)
 
     def __getitem__(self, name: str) -> Collection:
         return self.collection(name)
@@ -363,6 +371,8 @@ class VelocityDB:
             DuplicateKeyError: The id of an insert already exists.
             NotFoundError: A collection, or a document to update or replace, does not exist.
         """
+        from velocity.py.api.batch import apply_batch
+
         return apply_batch(self, operations)
 
     def transaction(self) -> Transaction:
@@ -408,6 +418,8 @@ class VelocityDB:
         Raises:
             QueryError: A condition or an operation is invalid.
         """
+        from velocity.py.api.transact import transact
+
         self._check_open()
         return transact(self, compare, then, otherwise)
 
@@ -422,6 +434,8 @@ class VelocityDB:
                 weaker one.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
+        from velocity.py.records.query import Query
+
         if not isinstance(query, Query):
             raise QueryError(f"query must be a Query, got {type(query).__name__}")
         return within(
@@ -535,6 +549,8 @@ class VelocityDB:
 
     def metrics(self) -> Metrics:
         """Return a collector of the database's metrics, for a `prometheus_client` registry."""
+        from velocity.py.monitoring.metrics import Metrics
+
         return Metrics(self)
 
     # --- the methods of Collection ---

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.config.access import Grant
-from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, Config
 from velocity.py.records.enums import Consistency, StorageMode
+
+if TYPE_CHECKING:
+    from velocity.py.config.access import Grant
+    from velocity.py.config.cluster import ClusterConfig
 
 
 # The parameters are those of Config, repeated so that editors can show them.

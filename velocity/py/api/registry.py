@@ -18,11 +18,12 @@ from velocity._core.foreign import Default
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
-from velocity.py.config.tls import TLSConfig
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
+
+    from velocity.py.config.tls import TLSConfig
 
 ENTRY_POINTS = "velocity.backends"  # the group in which other packages register URL schemes
 

@@ -10,12 +10,12 @@ from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
 from velocity.py.embedded.dry_run import validate_ops
-from velocity.py.records.results import CASRequest
 from velocity.py.values.equality import copied, fields_match, is_object
 from velocity.py.values.ordering import is_integer
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
+    from velocity.py.records.results import CASRequest
 
 
 def checked_object(what: str, fields: Any, default: Default | None) -> Mapping[str, Any]:

@@ -40,18 +40,17 @@ from velocity.py.api.backend import Op
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
-from velocity.py.api.overlay import OverlayScan, Page
 from velocity.py.api.swap import Swap, checked_object, value_of
 from velocity.py.language.arguments import checked_count, id_range
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
-from velocity.py.records.results import CASRequest
 from velocity.py.values.equality import copied
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
+    from velocity.py.records.results import CASRequest
 
 
 class Transaction:
@@ -330,6 +329,8 @@ class Transaction:
             replace: Replace all fields with `value` instead of merging it into the document.
             ttl: Time to live, as for `Collection.compare_and_swap`.
         """
+        from velocity.py.records.results import CASRequest
+
         if isinstance(id, CASRequest):
             return self.compare_and_swap(collection, *vars(id).values())
         document = self._document(collection, id)
@@ -362,6 +363,8 @@ class Transaction:
             reverse: Iterate in descending order.
             limit: The maximum number of documents to return. None means no limit.
         """
+        from velocity.py.api.overlay import OverlayScan
+
         handle = self._observed(collection)
         count_max = checked_count("limit", limit)
         own = dict(self._written.get(collection, {}))
@@ -410,6 +413,8 @@ class Transaction:
         counted: bool = False,
     ) -> QueryResult:
         """Implement `find`. The result's `total` is valid only if `counted` is true."""
+        from velocity.py.api.overlay import Page
+
         handle = self._db._traced(self._observed(collection))
         written = self._written.get(collection)
         if not written:

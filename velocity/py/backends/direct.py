@@ -7,7 +7,7 @@ frequent calls run in C without a Python frame. Everything else is inherited fro
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import ColumnsBase, monitored_query, selector
@@ -16,12 +16,13 @@ from velocity._core.limits import remaining, unlimited
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
-from velocity.py.embedded.search.index import search
-from velocity.py.embedded.watch import MakeEvent
 from velocity.py.language.id_field import names_id
 from velocity.py.language.projections import Project
-from velocity.py.records.search_hit import SearchHit
 from velocity.py.values.ids import new_id
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.watch import MakeEvent
+    from velocity.py.records.search_hit import SearchHit
 
 T = TypeVar("T")
 
@@ -65,6 +66,8 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return result
 
     def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
+        from velocity.py.embedded.search.index import search
+
         return search(self, text, fields, limit)
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:

@@ -6,7 +6,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -23,22 +23,23 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.backup.create import BackupReport, Summary, backup
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.dry_run import validate_ops
 from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import pack, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
-from velocity.py.embedded.search.index import drop_index as drop_search_index
-from velocity.py.embedded.watch import MakeEvent, Watch
 from velocity.py.language.arguments import sort_of
 from velocity.py.monitoring.status import Monitoring
-from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
-from velocity.py.records.index_info import IndexDefinition, IndexInfo
 from velocity.py.runtime.shutdown import end_daemons_quietly
-from velocity.py.schema.definition import Schema
+
+if TYPE_CHECKING:
+    from velocity.py.backup.create import BackupReport, Summary
+    from velocity.py.embedded.watch import MakeEvent, Watch
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.index_info import IndexDefinition, IndexInfo
+    from velocity.py.schema.definition import Schema
 
 
 class EmbeddedAdmin(Monitoring, Admin):
@@ -61,6 +62,8 @@ class EmbeddedAdmin(Monitoring, Admin):
         since: str | os.PathLike[str] | None,
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
+        from velocity.py.backup.create import backup
+
         return backup(self._engine, file, since, progress)
 
     def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
@@ -150,6 +153,8 @@ class EmbeddedBackend(Backend):
         return self.engine.create_collection(name, level.level, pack(evolve.first_metadata(schema)))
 
     def drop_collection(self, name: str) -> None:
+        from velocity.py.embedded.search.index import drop_index as drop_search_index
+
         number = self.local_collection(name)._number
         dropped = self.engine.drop_collection(name)
         drop_search_index(self.engine, number)
@@ -222,6 +227,8 @@ class EmbeddedBackend(Backend):
         filter: Mapping[str, Any] | None,
         since: int | ChangeEvent | None,
     ) -> Watch:
+        from velocity.py.embedded.watch import Watch
+
         return Watch(direct(collection), filter, since)
 
     def change_reader(

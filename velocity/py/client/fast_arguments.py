@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from velocity.py.language.operators import has_operators
+from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]

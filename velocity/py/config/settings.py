@@ -18,16 +18,11 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean, suggest_or_list
-from velocity.py.config.access import Grant, access_setting, may_be_node
 from velocity.py.config.sizes import size_of
 from velocity.py.records.enums import Consistency, StorageMode, choices
 
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
-
 if TYPE_CHECKING:
+    from velocity.py.config.access import Grant
     from velocity.py.config.cluster import ClusterConfig
 
 _E = TypeVar("_E", bound=Enum)
@@ -54,8 +49,18 @@ def _cluster(cluster: Any) -> ClusterConfig:
     return cluster_setting(cluster)
 
 
+def _access(access: Any) -> tuple[Grant, ...] | None:
+    if access is None:
+        return None
+    from velocity.py.config.access import access_setting
+
+    return access_setting(access)
+
+
 def _check_node_grants(grants: Sequence[Grant], cluster: ClusterConfig) -> None:
     """Nodes accept each other by their certificates, so that a client cannot pose as one."""
+    from velocity.py.config.access import may_be_node
+
     if cluster.tls is None:
         raise ConfigError(
             "access on a cluster node requires TLS, because nodes authenticate each other by their "
@@ -161,6 +166,11 @@ def consistency_setting(name: str, value: object) -> Consistency:
 
 def read_settings(path: str) -> dict[str, Any]:
     """Parse a TOML file without checking its settings. A byte order mark selects the encoding."""
+    if sys.version_info >= (3, 11):
+        import tomllib
+    else:
+        import tomli as tomllib
+
     try:
         with open(path_setting("path", path), "rb") as file:
             data = file.read()
@@ -348,7 +358,7 @@ class Config:
             "default": default,
             "tracing": flag_setting("tracing", tracing),
             "slow_query": None if slow_query is None else seconds_setting("slow_query", slow_query),
-            "access": None if access is None else access_setting(access),
+            "access": _access(access),
             "query_timeout": _query_timeout(query_timeout),
             "query_memory": _memory_limit("query_memory", query_memory),
         }

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
@@ -16,17 +17,19 @@ from velocity.py.embedded import indexes
 from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
-from velocity.py.schema.definition import Field, FieldType, Schema
+
+if TYPE_CHECKING:
+    from velocity.py.schema.definition import Field, Schema
 
 # MongoDB's $type names for the field types that hold a single value, which excludes lists.
 _TYPES = {
-    FieldType.STRING: "string",
-    FieldType.INT: "number",
-    FieldType.FLOAT: "number",
-    FieldType.BOOL: "bool",
-    FieldType.TIME: "date",
-    FieldType.BYTES: "binData",
-    FieldType.OBJECT: "object",
+    "string": "string",
+    "int": "number",
+    "float": "number",
+    "bool": "bool",
+    "time": "date",
+    "bytes": "binData",
+    "object": "object",
 }
 
 _schema_lock = native_lock()  # serializes schema installations and changes
@@ -71,7 +74,11 @@ def _prepare(collection: CollectionBase) -> None:
 def stored_schema(metadata: Metadata) -> Schema | None:
     """Return the schema in the metadata, or None."""
     schema = metadata.get("schema")
-    return None if schema is None else Schema.from_dict(schema)
+    if schema is None:
+        return None
+    from velocity.py.schema.definition import Schema
+
+    return Schema.from_dict(schema)
 
 
 @uninterrupted
@@ -162,9 +169,9 @@ def _where(field: Field) -> Metadata | None:
     """Return the partial index filter of a field. The index of an optional unique field holds only
     the documents that have it. Lists get no filter: their elements may have any type.
     """
-    if not field.unique or field.required or field.type not in _TYPES:
+    if not field.unique or field.required or field.type.value not in _TYPES:
         return None
-    return {field.name: {"$type": _TYPES[field.type]}}
+    return {field.name: {"$type": _TYPES[field.type.value]}}
 
 
 def _create_indexes(collection: CollectionBase, definitions: list[Metadata]) -> list[str]:

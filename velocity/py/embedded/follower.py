@@ -13,7 +13,6 @@ from typing import Any
 from velocity._core.engine import CollectionBase, catalog_changes, follow_catch_up, follow_run
 from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity.py.embedded.indexes import follow_indexes
-from velocity.py.embedded.search.index import close_dropped
 from velocity.py.runtime.threads import BackgroundThread
 
 WAIT = 0.25  # seconds between two checks that the database is still referenced
@@ -55,5 +54,12 @@ def _sync_indexes(engine: Any) -> None:
             raise
         except VelocityError:
             pass  # concurrently dropped, or unreadable: queries run without the index
-    close_dropped(engine, numbers)
+    _close_dropped(engine, numbers)
     engine.changes_indexed = changes
+
+
+def _close_dropped(engine: Any, numbers: set[int]) -> None:
+    """Close the full-text indexes of collections not in `numbers`, which the owner has dropped."""
+    with engine.searches_lock:
+        for number in engine.searches.keys() - numbers:
+            engine.searches.pop(number).close()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import (
     CollectionBase,
@@ -28,10 +28,12 @@ from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.language.id_field import names_id
-from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.values.equality import values_equal
+
+if TYPE_CHECKING:
+    from velocity.py.records.index_info import IndexDefinition, IndexInfo
 
 FIELDS_MAX = 32
 
@@ -104,6 +106,8 @@ def index_definition(
     fields: IndexFields, unique: bool, where: Mapping[str, Any] | None, name: str | None
 ) -> IndexDefinition:
     """Check the arguments of Collection.create_index."""
+    from velocity.py.records.index_info import IndexDefinition
+
     parsed = parse_fields(fields)
     if not isinstance(unique, bool):
         raise SchemaError(f"unique must be a boolean, got {type(unique).__name__}")
@@ -168,6 +172,8 @@ def drop(collection: CollectionBase, name: str) -> None:
 
 def definition_of(stored: Metadata) -> IndexDefinition:
     """Convert an index's entry in the metadata to an IndexDefinition."""
+    from velocity.py.records.index_info import IndexDefinition
+
     fields = [(path, direction) for path, direction in stored["fields"]]
     return IndexDefinition(stored["name"], fields, stored["unique"], stored["where"])
 
@@ -200,6 +206,8 @@ def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple
 
 def infos(collection: CollectionBase) -> list[IndexInfo]:
     """Describe the ready indexes, in order of creation."""
+    from velocity.py.records.index_info import IndexInfo, signed_fields
+
     return [
         IndexInfo(
             name=index.name,

@@ -17,7 +17,7 @@ import weakref
 from collections import deque
 from dataclasses import fields
 from enum import Enum
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import (
     CollectionBase,
@@ -41,9 +41,11 @@ from velocity.py.embedded.call_stats import SLOW_KEPT
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
-from velocity.py.embedded.search.index import SearchIndex, close_indexes
 from velocity.py.runtime.shutdown import close_at_exit
 from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.search.index import SearchIndex
 
 logger = logging.getLogger("velocity")
 
@@ -174,6 +176,14 @@ def _check_not_opening(config: Config, entry: _Directory) -> None:
         )
 
 
+def _close_search_indexes(engine: Any) -> None:
+    """Close the full-text indexes of an engine, before it closes."""
+    with engine.searches_lock:
+        for index in engine.searches.values():
+            index.close()
+        engine.searches.clear()
+
+
 def close_handle(handle: Engine) -> None:
     """Close a handle. Closing the last one also closes the engine."""
     engine: Any = handle.root
@@ -182,7 +192,7 @@ def close_handle(handle: Engine) -> None:
         return
     with engine.entry.lock:
         if engine.handles == 1 and not handle.closed:
-            close_indexes(engine)
+            _close_search_indexes(engine)
         handle.close()
 
 

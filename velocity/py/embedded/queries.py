@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Generator, Iterator, Mapping, Set
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -22,17 +22,17 @@ from velocity._core.errors import NotFoundError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked, held
 from velocity.py.embedded.call_stats import log_slow_query
-from velocity.py.embedded.id_queries import IdQuery
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.embedded.planner.index_use import UsableIndex
-from velocity.py.embedded.planner.plan import Plan, Planner
-from velocity.py.embedded.planner.plan_cache import cached_plan
-from velocity.py.embedded.streams import FEW, Test, planned
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
-from velocity.py.language.conditions import Conditions, conditions_of, has_document_operator
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import projection_of, selection_of
+
+if TYPE_CHECKING:
+    from velocity.py.embedded.planner.index_use import UsableIndex
+    from velocity.py.embedded.planner.plan import Plan, Planner
+    from velocity.py.embedded.streams import Test
+    from velocity.py.language.conditions import Conditions
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
 EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays its setup
@@ -63,6 +63,8 @@ class Queries(QueryBase):
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         """Plan and run a query. Return (documents, keys examined, documents examined, plan)."""
+        from velocity.py.language.conditions import conditions_of
+
         compiled = self._filter(filter) if filter else None
         if names_id(filter):
             return self._query_by_id(filter, order, skip, limit)
@@ -113,6 +115,9 @@ class Queries(QueryBase):
     def _query_by_id(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
+        from velocity.py.embedded.id_queries import IdQuery
+        from velocity.py.embedded.planner.plan import Plan
+
         query = IdQuery(self, filter, order)
         documents = list(held(_page(query.documents(_wanted(skip, limit)), skip, limit)))
         covered = query.plan.exact and not query.plan.rest
@@ -128,6 +133,9 @@ class Queries(QueryBase):
         limit: int | None = None,
         names: Set[str] | None = None,
     ) -> Generator[Document, None, None]:
+        from velocity.py.embedded.id_queries import IdQuery
+        from velocity.py.embedded.streams import FEW
+
         if limit is not None and limit <= FEW:
             yield from self._query(filter, order or None, order, skip, limit)[0]
             return
@@ -141,6 +149,8 @@ class Queries(QueryBase):
     def _planned(
         self, filter: Mapping[str, Any], order: Sort, wanted: int | None, keeps: Test | None = None
     ) -> Iterator[Document]:
+        from velocity.py.embedded.streams import planned
+
         return planned(self, filter, order, wanted, keeps)
 
     def _explain(
@@ -169,6 +179,9 @@ class Queries(QueryBase):
         }
 
     def _count(self, filter: Mapping[str, Any]) -> int:
+        from velocity.py.embedded.id_queries import IdQuery
+        from velocity.py.language.conditions import conditions_of
+
         cached: int | None = self._count_cached(filter, True)
         if cached is not None:
             return cached
@@ -202,6 +215,8 @@ class Queries(QueryBase):
         """Return whether a full scan in the core is the best way to evaluate the filter: it has no
         condition on ids, and no selective index.
         """
+        from velocity.py.language.conditions import conditions_of
+
         if names_id(filter):
             return False
         if not filter or len(self) < SMALL_COLLECTION:
@@ -217,12 +232,17 @@ class Queries(QueryBase):
 
     def _plan_of(self, filter: Any, sort: Any) -> Plan:
         """Return the plan of a query without running it."""
+        from velocity.py.embedded.planner.plan import Plan
+        from velocity.py.language.conditions import conditions_of
+
         filter = checked_filter(filter, self._engine.default)
         if names_id(filter):
             return Plan("id")
         return self._planner().plan(filter, conditions_of(filter), sort_of(sort), None)
 
     def _planner(self) -> Planner:
+        from velocity.py.embedded.planner.plan import Planner
+
         version = self._index_version()
         cached = self._usable.get(None)
         if cached is None or cached[0] != version:
@@ -242,6 +262,9 @@ class Queries(QueryBase):
         """Cache the plan in the core for queries of this shape. The plan examined `examined`
         entries to find `limit` documents (None: all).
         """
+        from velocity.py.embedded.planner.plan_cache import cached_plan
+        from velocity.py.language.conditions import has_document_operator
+
         if not plan.cacheable or has_document_operator(filter):
             return
         shape = self._shape(filter, sort, limit is None)
@@ -252,6 +275,9 @@ class Queries(QueryBase):
 
 
 def _usable_indexes(collection: Queries) -> list[UsableIndex]:
+    from velocity.py.embedded.planner.index_use import UsableIndex
+    from velocity.py.language.conditions import conditions_of
+
     return [
         UsableIndex(index, index.fields, index.unique, conditions_of(where) if where else None)
         for index, where in ready_indexes(collection)

@@ -12,6 +12,15 @@ from velocity._core.foreign import Default, plain
 
 Sort = tuple[tuple[str, int], ...]
 
+BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
+
+
+def has_operators(value: Any) -> bool:
+    """Whether a value is an object with a key that starts with $."""
+    if not isinstance(value, Mapping):
+        return False
+    return any(isinstance(name, str) and name.startswith("$") for name in value)
+
 
 def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, Any]:
     """Return the filter as a mapping, with foreign values converted. None is the empty filter."""

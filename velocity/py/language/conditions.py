@@ -13,8 +13,8 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, operand_of
+from velocity.py.language.arguments import BRANCHES
 
-BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
 _SPECIAL = set("\\.^$*+?{}[]|()")
 _QUANTIFIERS = set("*?{")
 _SCALARS = (type(None), bool, int, float, str, bytes, datetime)

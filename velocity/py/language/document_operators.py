@@ -7,26 +7,31 @@ most $expr conditions itself, and calls Python only for the documents that it de
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS
-from velocity.py.language.expressions.compiler import Compiler
-from velocity.py.language.expressions.values import Fields, is_true
 from velocity.py.values.clock import random_fraction
 from velocity.py.values.ordering import is_number
 
-Condition = Callable[[Fields], bool]
+if TYPE_CHECKING:
+    from velocity.py.language.expressions.values import Fields
+
+Condition = Callable[[dict[str, Any]], bool]
 
 
 class _Expression:
     """The condition of an $expr."""
 
     def __init__(self, spec: Any) -> None:
+        from velocity.py.language.expressions.compiler import Compiler
+
         self._spec, self._compiler = spec, Compiler("")
         self._expression = self._compiler.expression(spec)
 
     def __call__(self, fields: Fields) -> bool:
+        from velocity.py.language.expressions.values import is_true
+
         return is_true(self._expression(fields, {}))
 
     def code(self) -> bytes | None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS
-from velocity.py.language.conditions import BRANCHES
+from velocity.py.language.arguments import BRANCHES
 
 ID = "_id"
 DEPTH_MAX = 100  # maximum nesting of $and, $or and $nor in a filter

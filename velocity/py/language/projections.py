@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document, _copied
 from velocity._core.errors import QueryError
 from velocity.py.language.arguments import check_path
-from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.id_field import ID
 
 Project = Callable[[Document], dict[str, Any]]
@@ -120,6 +119,7 @@ def _only_selects(fields: Any) -> bool:
 def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
     from velocity.py.language.aggregate.projection import compile_project  # deferred import
     from velocity.py.language.aggregate.registry import FIND, Context
+    from velocity.py.language.expressions.compiler import Compiler
 
     context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
     project = compile_project(context, spec)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.errors import QueryError
-from velocity.py.language.expressions.compiler import Compiler
-from velocity.py.language.operators import Update, has_operators
-from velocity.py.language.operators.paths import Fields, kind_of
+from velocity.py.language.arguments import has_operators
+
+if TYPE_CHECKING:
+    from velocity.py.language.operators.paths import Fields
 
 
 class Change(Protocol):
@@ -41,6 +42,7 @@ class _Pipeline:
 
     def __init__(self, stages: Any) -> None:
         from velocity.py.language.aggregate.registry import Context, compile_stages, run_stages
+        from velocity.py.language.expressions.compiler import Compiler
 
         if not stages:
             raise QueryError("an update pipeline must have at least one stage")
@@ -66,6 +68,9 @@ def read_update(
     update: Any, filter: Mapping[str, Any] | None = None, array_filters: Any = None
 ) -> Change:
     """Parse an update. `filter` selected the documents and resolves `$`. Raises QueryError."""
+    from velocity.py.language.operators import Update
+    from velocity.py.language.operators.paths import kind_of
+
     if isinstance(update, (list, tuple)):
         if array_filters is not None:
             raise QueryError("array_filters cannot be used with an update pipeline")

@@ -8,8 +8,8 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import ID
-from velocity.py.language.operators import Update, has_operators
 from velocity.py.language.updates import Change
 from velocity.py.values.equality import values_equal
 from velocity.py.values.ids import new_id
@@ -20,6 +20,8 @@ def new_document(filter: Mapping[str, Any], change: Change) -> Document:
 
     Raises QueryError if the equalities conflict.
     """
+    from velocity.py.language.operators import Update
+
     start = equalities(filter)
     id = start.pop(ID, None)
     fields = Update({"$set": start}).apply({}) if start else {}

@@ -15,7 +15,7 @@ import bson
 
 from velocity._core.document import Document
 from velocity._core.engine import simple_update_fields
-from velocity.py.language.operators import has_operators
+from velocity.py.language.arguments import has_operators
 from velocity.py.mongodb.layout import Stored, encode_expiry, encode_fields, encode_name
 from velocity.py.mongodb.rules import Rules, top_level
 from velocity.py.records.index_info import IndexDefinition

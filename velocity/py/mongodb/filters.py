@@ -26,8 +26,7 @@ from velocity._core.filter_arguments import (
     type_bits,
 )
 from velocity._core.foreign import plain
-from velocity.py.language.arguments import Sort
-from velocity.py.language.conditions import BRANCHES
+from velocity.py.language.arguments import BRANCHES, Sort
 from velocity.py.mongodb.layout import Stored, encode_name, encode_path, encode_value, has_position
 from velocity.py.mongodb.patterns import translate_pattern
 

@@ -11,7 +11,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
 from velocity.py.backends.storage.pending import PENDING, packed_definition
 from velocity.py.backends.storage.stage import Stage
-from velocity.py.language.conditions import BRANCHES
+from velocity.py.language.arguments import BRANCHES
 from velocity.py.mongodb.definition import Definition
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork

@@ -8,19 +8,20 @@ from __future__ import annotations
 import logging
 import os
 import re
-import shutil
 import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import Engine, check_memory
 from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.config.sizes import shown
-from velocity.py.monitoring.certificate import certificate_status
-from velocity.py.records.results import Level, level_of
+
+if TYPE_CHECKING:
+    from velocity.py.records.results import Level
 
 logger = logging.getLogger("velocity")
 
@@ -36,6 +37,8 @@ _STAMPED = re.compile(r"\d+-\d+-\d+T[\d:]+Z")  # the newest timestamp, in the co
 
 def disk_alert(directory: str) -> str | None:
     """Return an alert if the disk is nearly full."""
+    import shutil
+
     try:
         disk = shutil.disk_usage(directory)
     except OSError as error:  # the log's health check reports a missing directory
@@ -149,6 +152,8 @@ def members_alert(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | N
 
 def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) -> str | None:
     """Return an alert if a certificate in use has expired, expires soon or failed to reload."""
+    from velocity.py.monitoring.certificate import certificate_status
+
     ends, error = certificate_status(paths)
     path = min(ends, key=ends.__getitem__, default=None)
     if path is None or ends[path] - now >= CERTIFICATE:
@@ -162,6 +167,8 @@ def certificate_alert(paths: Iterable[str | os.PathLike[str]], now: datetime) ->
 
 def log_changes(logged: dict[str, Level], checks: Mapping[str, str]) -> None:
     """Log the alerts that have started or ended. `logged` holds the last level of each check."""
+    from velocity.py.records.results import Level, level_of
+
     for check, text in checks.items():
         level, before = level_of(text), logged.get(check, Level.OK)
         logged[check] = level

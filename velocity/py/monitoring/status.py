@@ -8,7 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Engine, follower_lag
 from velocity._core.errors import DatabaseClosedError
@@ -22,7 +22,9 @@ from velocity.py.monitoring.alerts import (
     lag_alert,
     log_changes,
 )
-from velocity.py.records.results import Health, Level, Stats, level_of
+
+if TYPE_CHECKING:
+    from velocity.py.records.results import Health, Level, Stats
 
 
 class Monitoring:
@@ -48,10 +50,14 @@ class Monitoring:
 
     def _stats(self, counters: Mapping[str, Any]) -> Stats:
         """Add the counters that an engine does not have."""
+        from velocity.py.records.results import Stats
+
         clients = sum(server.clients for server in self.servers)
         return Stats.of({**counters, "clients": clients}, time.monotonic() - self._opened)
 
     def health(self) -> Health:
+        from velocity.py.records.results import Health, Level, level_of
+
         checks = self._checks()
         alerts = self._alerts(checks)
         for check, alert in alerts.items():
@@ -71,6 +77,8 @@ class Monitoring:
 
     def _fails(self, check: str) -> bool:
         """Whether one of the core's checks fails in any engine."""
+        from velocity.py.records.results import Level, level_of
+
         own, *others = self.engines()
         results = [own.health()[check]]
         for engine in others:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from velocity._core.foreign import TimeToLive
-from velocity.py.language.operators import has_operators
+from velocity.py.language.arguments import has_operators
 
 
 @dataclass(frozen=True)

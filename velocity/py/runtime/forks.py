@@ -6,15 +6,17 @@ before using such an object.
 
 from __future__ import annotations
 
-import socket
 import weakref
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.engine import after_fork
 
+if TYPE_CHECKING:
+    import socket
+
 T = TypeVar("T")
-S = TypeVar("S", bound=socket.socket)
+S = TypeVar("S", bound="socket.socket")
 
 _resets: weakref.WeakKeyDictionary[Any, Callable[[Any], object]] = weakref.WeakKeyDictionary()
 

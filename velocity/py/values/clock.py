@@ -6,11 +6,14 @@ random numbers.
 
 from __future__ import annotations
 
-import random
 import threading
 from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import set_fixed_time
+
+if TYPE_CHECKING:
+    import random
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -51,6 +54,8 @@ def applied_time() -> int:
 
 def random_fraction() -> float:
     """Return a random number in [0, 1). A seed gives the same sequence in every Python version."""
+    import random
+
     if not _fixed.ns:
         return random.random()
     if _fixed.generator is None:

@@ -6,7 +6,7 @@ each id is greater than the previous one, even if the clock goes back. Thread-sa
 
 from __future__ import annotations
 
-import secrets
+import os
 import time
 
 from velocity._core.engine import after_fork, detect_fork
@@ -27,14 +27,18 @@ def encode(number: int) -> str:
     return "".join([_PAIRS[number >> shift & 0x3FF] for shift in range(120, -1, -10)])
 
 
+def _random_bits(count: int) -> int:
+    return int.from_bytes(os.urandom(_RANDOM_BITS // 8), "big") >> _RANDOM_BITS - count
+
+
 def new_id() -> str:
     """Return an id that is greater than all previous ones of this process."""
     global _last
     if (deterministic := next_number()) is not None:
         return encode(deterministic)
     detect_fork()
-    start = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
-    step = 1 + secrets.randbits(_STEP_BITS)
+    start = time.time_ns() // 1_000_000 << _RANDOM_BITS | _random_bits(_RANDOM_BITS)
+    step = 1 + _random_bits(_STEP_BITS)
     with _lock:
         _last = number = start if start >> _RANDOM_BITS > _last >> _RANDOM_BITS else _last + step
     return encode(number)
@@ -43,4 +47,4 @@ def new_id() -> str:
 @after_fork
 def _leave_the_parents_range() -> None:
     global _last
-    _last += secrets.randbits(_RANDOM_BITS - 1)
+    _last += _random_bits(_RANDOM_BITS - 1)

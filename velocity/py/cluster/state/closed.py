@@ -11,8 +11,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import DEPTH_MAX
-from velocity.py.language.operators import has_operators
 from velocity.py.records.operation import BatchOperation
 
 ALWAYS_CLOSED = frozenset({

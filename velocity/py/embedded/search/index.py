@@ -327,21 +327,6 @@ def _fulltext_fields(collection: QueryBase) -> list[str]:
     return [name for name, field in schema.get("fields", {}).items() if field.get("fulltext")]
 
 
-def close_indexes(engine: Any) -> None:
-    """Close the indexes of an engine, before it closes."""
-    with engine.searches_lock:
-        for index in engine.searches.values():
-            index.close()
-        engine.searches.clear()
-
-
-def close_dropped(engine: Any, numbers: set[int]) -> None:
-    """Close the indexes of collections not in `numbers`, which another process has dropped."""
-    with engine.searches_lock:
-        for number in engine.searches.keys() - numbers:
-            engine.searches.pop(number).close()
-
-
 def drop_index(engine: Any, number: int) -> None:
     """Remove the index of a dropped collection."""
     engine = engine.root

@@ -10,6 +10,7 @@ from typing import Any
 
 from velocity.py.language.aggregate.list_projections import changed_list, first_found, is_slice
 from velocity.py.language.aggregate.registry import Context
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.values import (
     MISSING,
@@ -18,7 +19,6 @@ from velocity.py.language.expressions.values import (
     checked_path,
     fail,
 )
-from velocity.py.language.operators import has_operators
 from velocity.py.values.ordering import is_number
 
 _MANY_FIELDS = "a dict with at least one field"

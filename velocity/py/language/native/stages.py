@@ -17,6 +17,7 @@ from velocity.py.language.aggregate.lookup import Lookup
 from velocity.py.language.aggregate.registry import Stage
 from velocity.py.language.aggregate.reshape import Reshape, Unwind
 from velocity.py.language.aggregate.stages import Count, Match
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.language.id_field import ID
 from velocity.py.language.native.expressions import Expressions
@@ -27,7 +28,6 @@ from velocity.py.language.native.program import (
     UnsupportedError,
     encoded_path,
 )
-from velocity.py.language.operators import has_operators
 
 GROUP_INPUTS_MAX = 256  # parts of the key and fields together
 _ORDERED = frozenset({"$first", "$last", "$push", "$addToSet"})

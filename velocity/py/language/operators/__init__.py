@@ -11,8 +11,8 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from velocity._core.errors import QueryError
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.operators import lists, values
-from velocity.py.language.operators.lists import has_operators
 from velocity.py.language.operators.matched import Matched
 from velocity.py.language.operators.paths import (
     Fields,

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.language.conditions import BRANCHES
+from velocity.py.language.arguments import BRANCHES, has_operators
 from velocity.py.language.operators.paths import (
     ABSENT,
     Fields,
@@ -27,13 +27,6 @@ from velocity.py.values.equality import copied
 from velocity.py.values.ordering import as_integer, compound_key, is_integer, order_key
 
 PUSH_MODIFIERS = ("$each", "$slice", "$sort", "$position")
-
-
-def has_operators(value: Any) -> bool:
-    """Whether a value is an object with a key that starts with $."""
-    if not isinstance(value, Mapping):
-        return False
-    return any(isinstance(name, str) and name.startswith("$") for name in value)
 
 
 def _list_at(container: Any, part: str) -> list[Any] | None:

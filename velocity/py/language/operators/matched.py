@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.filter import Filter
-from velocity.py.language.operators.lists import has_operators
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.operators.paths import Fields, list_position
 
 Condition = tuple[list[str], Any]  # a path and the condition on its value

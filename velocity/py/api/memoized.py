@@ -1,0 +1,264 @@
+"""The functions that db.memoize returns. Each caches its results in a collection.
+
+On a miss, one caller computes the result. Concurrent callers with the same arguments wait for that
+computation and then look the result up again.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+import pickle
+import threading
+import weakref
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, Protocol, TypeVar
+
+from velocity._core.codec import Codec
+from velocity._core.errors import (
+    ConfigError,
+    DuplicateKeyError,
+    MemoryLimitError,
+    SchemaError,
+    VelocityError,
+)
+from velocity._core.foreign import TimeToLive, plain
+from velocity.py.api.memoize_ids import ids_of
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.api.database import VelocityDB
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R", covariant=True)
+
+_RESULT = "result"  # the field that holds the result
+_DONE: Future[None] = Future()
+_DONE.set_result(None)
+
+
+class CacheInfo(NamedTuple):
+    """The cache statistics of a memoized function, as in `functools.lru_cache`.
+
+    Attributes:
+        hits: The number of calls that returned a cached result.
+        misses: The number of calls that ran the function.
+        maxsize: Always None, because the database's limits apply.
+        currsize: The number of results in the collection.
+    """
+
+    hits: int
+    misses: int
+    maxsize: int | None  # always None: the database's limits apply
+    currsize: int
+
+
+class Memoized(Protocol, Generic[P, R]):
+    """A function whose results are cached, as returned by `VelocityDB.memoize`."""
+
+    @property
+    def __wrapped__(self) -> Callable[P, R]: ...
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def __get__(self, instance: Any, owner: Any = None) -> Callable[..., R]: ...
+    def cache_info(self) -> CacheInfo:
+        """Return the cache statistics."""
+
+    def cache_clear(self) -> None:
+        """Delete all results in the function's collection, and reset the statistics."""
+
+
+class _Computation(NamedTuple):
+    owner: object  # the thread or task that computes the result
+    done: Future[None]
+    pid: int
+
+
+class _ResultCache:
+    """The cached results of one function."""
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        function: Callable[..., Any],
+        ttl: TimeToLive | None,
+        collection: str | None,
+        key: Callable[..., Any] | None,
+    ) -> None:
+        self.name = getattr(function, "__qualname__", type(function).__name__)
+        if function.__module__ is not None:
+            self.name = f"{function.__module__}.{self.name}"
+        self.ttl = ttl
+        self.key = key
+        self.results = _collection_for(db, self.name, collection)
+        self.hits = self.misses = 0
+        self.ended = 0  # computations that have ended
+        self.lock = native_lock()  # protects `pending` and the counters
+        self.pending: dict[str, _Computation] = {}
+
+    def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+        if self.key is not None:
+            args, kwargs = (self.key(*args, **kwargs),), {}
+        try:
+            return ids_of(args, kwargs)
+        except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
+            raise TypeError(
+                f"cannot build a cache key from the arguments of {self.name}: {error}. "
+                "Pass key= to memoize, with a function that returns a picklable key"
+            ) from error
+
+    def found(self, ids: list[str]) -> list[Any]:
+        """Return a list with the cached result, or an empty list on a miss."""
+        for id in ids:
+            document = self.results.get(id)
+            if document is not None:
+                with self.lock:
+                    self.hits += 1
+                return [document[_RESULT]]
+        return []
+
+    def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
+        """Start computing a result, or return a future to wait for before looking it up again.
+
+        If this returns None, the caller must compute the result and call end_computation. `ended`
+        is the value of self.ended before the lookup that missed.
+        """
+        with self.lock:
+            computation = self.pending.get(id)
+            if computation is not None and computation.pid != os.getpid():  # inherited across fork
+                computation = None
+            if computation is not None and computation.owner == owner:
+                raise RecursionError(f"{self.name} calls itself with the same arguments")
+            if computation is not None:
+                return computation.done
+            if self.ended != ended:
+                return _DONE
+            self.pending[id] = _Computation(owner, Future(), os.getpid())
+            self.misses += 1
+            return None
+
+    def end_computation(self, id: str) -> None:
+        with self.lock:
+            done = self.pending.pop(id).done
+            self.ended += 1
+        done.set_result(None)
+
+    def store(self, id: str, result: Any) -> Any:
+        """Store a result. Return it as later calls will see it, without a read in stats()."""
+        fields = plain({_RESULT: result}, self.results._backend.default)
+        try:
+            self.results.put(id, fields, ttl=self.ttl)
+        except MemoryLimitError:
+            return result  # too large to cache
+        except SchemaError as error:
+            raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
+        codec = Codec()
+        return codec.decode(codec.encode(fields))[_RESULT]
+
+    def info(self) -> CacheInfo:
+        size = len(self.results)
+        with self.lock:
+            return CacheInfo(self.hits, self.misses, None, size)
+
+    def clear(self) -> None:
+        self.results.clear()
+        with self.lock:
+            self.hits = self.misses = 0
+
+
+def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
+    if collection is not None:
+        return db.create_collection(collection, if_not_exists=True)
+    if db.capabilities.writes_may_wait:
+        raise ConfigError(
+            f"memoize requires a collection name for {name}, because this database keeps the "
+            "results after the program exits. Pass collection='...'"
+        )
+    number = 1
+    while True:  # functions with the same name must not share results
+        try:
+            return db.create_collection(name if number == 1 else f"{name} {number}")
+        except DuplicateKeyError:
+            number += 1
+
+
+def _call(cache: _ResultCache, function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        ids = cache.ids_of(args, kwargs)
+        id = ids[0]
+        while True:
+            ended = cache.ended
+            if found := cache.found(ids):
+                return found[0]
+            done = cache.begin_computation(id, ended, threading.get_ident())
+            if done is None:
+                break
+            done.result()
+        try:
+            return cache.store(id, function(*args, **kwargs))
+        finally:
+            cache.end_computation(id)
+
+    return call
+
+
+def _coroutine(
+    cache: _ResultCache, function: Callable[..., Any], may_wait: bool
+) -> Callable[..., Coroutine[Any, Any, Any]]:
+    import asyncio  # deferred: slow to import, and already loaded if there are coroutines
+
+    async def run(call: Callable[..., Any], *args: Any) -> Any:
+        return await asyncio.to_thread(call, *args) if may_wait else call(*args)
+
+    @functools.wraps(function)
+    async def call(*args: Any, **kwargs: Any) -> Any:
+        ids = cache.ids_of(args, kwargs)
+        id = ids[0]
+        while True:
+            ended = cache.ended
+            if found := await run(cache.found, ids):
+                return found[0]
+            done = cache.begin_computation(id, ended, asyncio.current_task())
+            if done is None:
+                break
+            # Shielded, so that cancelling one waiter does not cancel the shared future.
+            await asyncio.shield(asyncio.wrap_future(done))
+        try:
+            return await run(cache.store, id, await function(*args, **kwargs))
+        finally:
+            cache.end_computation(id)
+
+    return call
+
+
+def memoized(
+    db: VelocityDB,
+    function: Any,
+    ttl: TimeToLive | None,
+    collection: str | None,
+    key: Callable[..., Any] | None,
+) -> Any:
+    if not callable(function) or isinstance(function, type):
+        raise TypeError(f"memoize requires a function, got {function!r:.80}")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"cannot memoize the generator {function!r}. Return a list instead")
+    cache = _ResultCache(db, function, ttl, collection, key)
+    call: Any
+    if inspect.iscoroutinefunction(function):
+        call = _coroutine(cache, function, db.capabilities.writes_may_wait)
+    else:
+        call = _call(cache, function)
+    call.cache_info, call.cache_clear = cache.info, cache.clear
+    if collection is None:
+        weakref.finalize(call, _drop_results, db, cache.results.name).atexit = False
+    return call
+
+
+def _drop_results(db: VelocityDB, name: str) -> None:
+    """Drop the private collection of a function that has been garbage collected."""
+    with suppress(VelocityError):
+        db.drop_collection(name)
