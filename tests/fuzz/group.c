@@ -74,7 +74,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     for (uint32_t i = 0; i < 4 && !status; i++) {
         size_t taken;
         status = pipeline_next_records(&p, &records[i % 2], 1, &taken);
-        CHECK(status == VEL_OK || (status == VEL_E_CORRUPT && !(i % 2 ? b : a).valid));
+        CHECK(status == VEL_OK || status == VEL_E_TOO_LARGE ||
+              (status == VEL_E_CORRUPT && !(i % 2 ? b : a).valid));
         if (i >= 2) CHECK(p.group.keys.count == groups);
         groups = p.group.keys.count;
     }

@@ -49,8 +49,8 @@ VEL_INLINE void evaluator_begin(vel_evaluator *x, size_t rows) {
 }
 /* Start a batch of records, which must remain valid while its cells are used. */
 void evaluator_load(vel_evaluator *x, const uint8_t *const *records, size_t count);
-/* Run the steps. The arguments of STEP_OUTPUT then have x->rows rows, possibly none. Returns VEL_OK,
- * VEL_MISMATCH if the batch is declined or does not fit, or VEL_E_STOPPED (limits.h). */
+/* Run the steps. The arguments of STEP_OUTPUT then have x->rows rows, possibly none. Returns
+ * VEL_OK, VEL_MISMATCH if the batch is declined or does not fit, or VEL_E_STOPPED (limits.h). */
 vel_status evaluator_run(vel_evaluator *x);
 
 /* Whether the first output of a program is true for one body, or FILTER_MAYBE if it is declined.

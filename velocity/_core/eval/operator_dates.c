@@ -83,7 +83,7 @@ void operator_date(vel_evaluator *x, const program_step *s, vel_vector out) {
     int64_t first = s->numbers[0], second = s->numbers[1], utc;
     for (size_t i = 0, rows = x->rows; i < rows; i++) {
         vel_cell c = vector_get(a, i);
-        if (vel_likely(cell_instant(c, &utc) && is_inside(utc))) c = of_time(op, first, second, utc);
+        if (cell_instant(c, &utc) && is_inside(utc)) c = of_time(op, first, second, utc);
         else c = cell_is_nullish(c) ? cell_null() : cell_declined();
         vector_set(out, i, c);
     }

@@ -104,7 +104,17 @@ static void load_records(const void *records, vel_evaluator *x, size_t count) {
 
 vel_status pipeline_next_records(vel_pipeline *p, const uint8_t *const *records, size_t count,
                                  size_t *taken) {
-    return pipeline_next(p, &(pipeline_source){load_records, records, false}, count, taken);
+    vel_status status =
+        pipeline_next(p, &(pipeline_source){load_records, records, false}, count, taken);
+    if (status != VEL_E_CORRUPT) return status;
+    for (size_t i = 0, where; i < *taken; i++) {
+        const char *why;
+        vel_record r;
+        record_read(records[i], &r);
+        if (body_validate(r.body, r.body_size, names_count(p->program.names), &where, &why))
+            return VEL_E_CORRUPT;
+    }
+    return VEL_E_TOO_LARGE;
 }
 
 vel_status pipeline_add_row(vel_pipeline *p, vel_cell *cells) {

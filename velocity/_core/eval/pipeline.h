@@ -46,7 +46,8 @@ typedef struct {
  * the evaluator; VEL_MISMATCH if the first document is declined; or an error of group_add. */
 vel_status pipeline_next(vel_pipeline *p, const pipeline_source *source, size_t count,
                          size_t *taken);
-/* pipeline_next for records. */
+/* pipeline_next for records. VEL_E_CORRUPT means that one is malformed: for a computed value that
+ * is too deep, it returns VEL_E_TOO_LARGE. */
 vel_status pipeline_next_records(vel_pipeline *p, const uint8_t *const *records, size_t count,
                                  size_t *taken);
 /* Group a row that Python has evaluated: a cell for each output. Returns as group_add does. */

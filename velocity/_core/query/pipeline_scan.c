@@ -9,10 +9,6 @@
 #define COPIED_MAX 512u        /* bytes of a record that is worth copying into a batch */
 #define COPIES 64u             /* records in such a batch */
 
-static vel_status of_group(vel_status status) {
-    return status == VEL_E_TOO_LARGE || status == VEL_E_CORRUPT ? VEL_MISMATCH : status;
-}
-
 static vel_status add_records(vel_pipeline_scan *s, const uint8_t *const *records, size_t count) {
     vel_status status = VEL_OK;
     for (size_t at = 0, taken; at < count && !status; at += taken) {
@@ -20,7 +16,8 @@ static vel_status add_records(vel_pipeline_scan *s, const uint8_t *const *record
         if (status == VEL_MISMATCH && s->declined.size < PIPELINE_DECLINED_MAX)
             status = record_append(&s->declined, records[at]);
     }
-    return of_group(status);
+    if (status == VEL_E_CORRUPT) return body_unreadable(s->error);
+    return status == VEL_E_TOO_LARGE ? VEL_MISMATCH : status;
 }
 
 VEL_INLINE bool is_selected(vel_filter *filter, const uint8_t *record) {
@@ -79,19 +76,19 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
     table_reader *r = context;
     if (!is_selected(r->scan->filter, record)) return VEL_OK;
     bool large = record_size(record) > COPIED_MAX;
-    r->records[r->count] = large ? record : memcpy(r->copies[r->count], record, record_size(record));
+    if (!large) record = memcpy(r->copies[r->count], record, record_size(record));
+    r->records[r->count] = record;
     return ++r->count == COPIES || large ? flush(r) : VEL_OK;
 }
 
-static vel_status read_table(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
-                             vel_error *error) {
+static vel_status read_table(vel_engine *e, vel_collection *c, vel_pipeline_scan *s) {
     table_reader *r = malloc(sizeof *r);
     vel_status status = VEL_OK;
     if (!r) return VEL_E_NOMEM;
     r->scan = s;
     r->count = 0;
     for (int i = 0; i < TABLE_CHUNKS && !status && !s->walk.done && !s->declined.size; i++)
-        status = engine_visit_next(e, c, &s->walk, read_record, r, error);
+        status = engine_visit_next(e, c, &s->walk, read_record, r, s->error);
     if (!status) status = flush(r);
     free(r);
     return status;
@@ -185,8 +182,9 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_pipeline_sca
     }
     column_cache_leave(c);
     column_filter_close(&filter);
-    if (status != VEL_MISMATCH) return of_group(status);
-    group_clear(&s->pipeline->group);  /* Python needs the declined document */
+    if (status != VEL_MISMATCH && status != VEL_E_TOO_LARGE && status != VEL_E_CORRUPT)
+        return status;
+    group_clear(&s->pipeline->group);  /* only its document can explain such a row */
     return VEL_NOT_FOUND;
 }
 
@@ -194,10 +192,11 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_pipeline_sca
 
 vel_status pipeline_scan_next(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
                               vel_error *error) {
+    s->error = error;
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) {
         s->walk.done = s->from_columns = true;
         return status;
     }
-    return memory_order_is_faster(e, c) ? read_memory(e, c, s) : read_table(e, c, s, error);
+    return memory_order_is_faster(e, c) ? read_memory(e, c, s) : read_table(e, c, s);
 }

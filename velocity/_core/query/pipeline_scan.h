@@ -21,6 +21,7 @@ typedef struct {
     vel_walk walk;
     vel_buffer declined;       /* records for Python, 8-aligned; the caller empties and frees it */
     bool from_columns;
+    vel_error *error;          /* of the current call */
 } vel_pipeline_scan;
 
 /* Process the next slice of documents: begin with all fields zero but `pipeline` and `filter`, and

@@ -154,8 +154,7 @@ def scan_groups(
     """
     if "$expr" in filter:  # as a stage, it runs in batches and can use cached columns
         match = Match(Context(Compiler(""), None), {"$expr": filter["$expr"]})
-        stages = [match, *native.stages]
-        extended = compile_group(stages, native.now, lambda _name, _path: True)
+        extended = compile_group([match, *native.stages], native.now, lambda _name, _path: True)
         if extended is None:
             return None
         native = extended

@@ -169,6 +169,7 @@ cdef class Evaluator:
         cdef const uint8_t *records[PIPELINE_BATCH]
         cdef size_t count = 0
         cdef Document document
+        cdef vel_error error
         cdef vel_status status
         while count < <size_t>min(len(documents), <Py_ssize_t>PIPELINE_BATCH):
             document = <Document?>documents[count]
@@ -178,6 +179,8 @@ cdef class Evaluator:
             count += 1
         taken[0] = 1
         status = pipeline_next_records(&self.p, records, count, taken) if count else VEL_MISMATCH
+        if status == VEL_E_CORRUPT:
+            raise_status(self.collection.e, body_unreadable(&error), &error)
         return status != VEL_MISMATCH and not self.check(status)
 
     # --- groups

@@ -130,8 +130,9 @@ class _Compiler:
     def reshaped(self, stages: Sequence[Stage]) -> NativeStages:
         for stage in stages:
             self._stage(stage)
-        outputs, edits = [self._program.add(Op.SOURCE)], []
-        wanted, replaced = None, set()
+        outputs, wanted = [self._program.add(Op.SOURCE)], None
+        edits: list[tuple[int, Any, int]] = []
+        replaced: set[str] = set()
         for kind, name, register in self._edits:
             if kind == KEEP_FIELDS and wanted is None:
                 wanted = name
@@ -247,7 +248,7 @@ class _Compiler:
 
     def _unwind(self, stage: Unwind) -> None:
         items = self._read(stage.parts, strict=True)
-        item = self._program.add(Op.UNWIND, items, first=stage.preserve)
+        item = self._program.add(Op.UNWIND, items, first=bool(stage.preserve))
         position = self._program.add(Op.POSITION)
         self._positions.append(position)
         if len(stage.parts) > 1 and self._may_join is not None:
