@@ -132,7 +132,8 @@ def test_concurrent_tasks_get_their_own_replies_of_any_size(served):
             c = await db.collection("c")
             await without_thread(lambda: c.get("a"))
             await asyncio.gather(*(work(c, task) for task in range(32)))
-            assert served.server.clients <= 2 * 16 + 2
+            # The server may still count a probe, or a connection that was closed.
+            await asyncio.to_thread(eventually, lambda: served.server.clients <= 2 * 16 + 2)
 
     run_async(main())
 

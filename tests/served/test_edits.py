@@ -17,6 +17,7 @@ from support.same import same
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity._core.engine import RemoteNames
+from velocity.py.client import connection
 from velocity.py.server import guard, welcome
 from velocity.py.wire.frames import APPLY, ERROR
 
@@ -138,8 +139,9 @@ def test_programs_are_validated(server, name):
 
 
 @pytest.fixture
-def shared(tmp_path):
+def shared(tmp_path, monkeypatch):
     """The owner of a shared directory, and this process's collection in it."""
+    monkeypatch.setattr(connection, "SILENCE", DEADLINE)  # a probe would wait for the GIL
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("d", {})')
         with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:

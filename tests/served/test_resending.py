@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
-import sys
 import threading
-import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, nullcontext
 
@@ -16,6 +14,7 @@ import pytest
 import velocity
 from support.processes.owner import Owner
 from support.serving import Raw
+from support.threads import active_functions
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
 from velocity.py.client.connection import Connection
@@ -100,8 +99,7 @@ db = velocity.VelocityDB(config)
 
 def is_in(function_name):
     """Whether a thread of this process is in the function."""
-    stacks = (traceback.walk_stack(top) for top in sys._current_frames().values())
-    return any(frame.f_code.co_name == function_name for stack in stacks for frame, _ in stack)
+    return any(name == function_name for _, name in active_functions())
 
 
 def test_a_put_that_the_owner_never_took_is_resent(owner, db):

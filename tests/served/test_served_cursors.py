@@ -114,29 +114,18 @@ def test_a_restart_of_the_server_is_an_error(tmp_path):
 def test_a_failover_of_a_shared_directory_is_an_error(tmp_path):
     with velocity.open(tmp_path / "data", share=True) as owner:
         filled(owner)
-        command = [
-            sys.executable,
-            "-c",
-            GUEST,
-            tmp_path / "data",
-            tmp_path / "ready",
-            str(DEADLINE),
-        ]
-        guest = Program(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        try:
-            eventually((tmp_path / "ready").exists)
+        command = [sys.executable, "-c", GUEST, tmp_path / "data", str(DEADLINE)]
+        with Program(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as guest:
+            assert guest.stdout.readline() == b"ready\n"
             owner.close()
-            assert b"the cursor was lost" in guest.communicate(timeout=DEADLINE)[0]
-        finally:
-            guest.kill()
-            guest.wait(DEADLINE)
+            assert b"the cursor was lost" in guest.communicate()[0]
 
 
 GUEST = """
 import sys, velocity
-with velocity.open(sys.argv[1], share=True, timeout=float(sys.argv[3])) as db:
+with velocity.open(sys.argv[1], share=True, timeout=float(sys.argv[2])) as db:
     cursor = db["jobs"].cursor(batch_size=5)
-    open(sys.argv[2], "w").close()
+    print("ready", flush=True)
     sys.stdin.read()
     try:
         list(cursor)

@@ -20,7 +20,7 @@ from support.waiting import DEADLINE, eventually
 from velocity import ConflictError, PermissionDeniedError
 from velocity.py.api import database
 from velocity.py.backends import embedded
-from velocity.py.client import remote
+from velocity.py.client import connection, remote
 from velocity.py.client.fast_path import result_of
 from velocity.py.server import guard
 from velocity.py.wire.frames import CALL
@@ -37,7 +37,10 @@ read(0, byte, 1)
 DIE_IN_THE_SYNC = """
 import os, signal
 from velocity._core import engine
-engine.file_watch(lambda point, *_: point == "sync" and os.kill(os.getpid(), signal.SIGKILL))
+def die(point, *_, c=db["c"]):
+    if point == "sync" and c["a"].version == 2:  # not in an earlier sync of a background thread
+        os.kill(os.getpid(), signal.SIGKILL)
+engine.file_watch(die)
 """
 
 
@@ -152,8 +155,9 @@ def test_a_conflict_is_an_error_for_a_client_without_the_feature(serve):
 
 
 @pytest.fixture
-def shared(tmp_path):
+def shared(tmp_path, monkeypatch):
     """The owner of a shared directory, and this process's handle of it."""
+    monkeypatch.setattr(connection, "SILENCE", DEADLINE)  # a probe would wait for the GIL
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("a", {"n": 0})')
         owner.do('db.create_collection("d", {"fields": {"n": "float"}})')

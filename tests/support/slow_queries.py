@@ -1,6 +1,6 @@
 """Queries that would run for days, so that a test of their interruption needs no timing."""
 
-import sys
+from support.threads import active_functions
 
 _NUMBERS = {"$range": [0, {"$add": [10_000, {"$multiply": [0, "$n"]}]}]}
 
@@ -16,10 +16,4 @@ ENDLESS_PIPELINE = [{"$set": {"total": ENDLESS}}]
 
 def is_evaluating():
     """Return whether a thread of this process is evaluating ENDLESS."""
-    for frame in sys._current_frames().values():
-        while frame is not None:
-            if frame.f_globals.get("__name__", "").endswith(".expressions.variables"):
-                if frame.f_code.co_name == "call":
-                    return True
-            frame = frame.f_back
-    return False
+    return ("velocity.py.language.expressions.variables", "call") in active_functions()

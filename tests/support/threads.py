@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -39,6 +40,25 @@ def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
     if errors:
         raise errors[0]
     return results
+
+
+def active_functions() -> set[tuple[str, str]]:
+    """Return the module and the name of each function that a thread of this process is in.
+
+    A garbage collection within `sys._current_frames` can deadlock CPython before 3.11.9, and one
+    within `f_back` lets the frame's thread run on.
+    """
+    functions, was_enabled = set(), gc.isenabled()
+    gc.disable()
+    try:
+        for frame in sys._current_frames().values():
+            while frame is not None:
+                functions.add((frame.f_globals.get("__name__", ""), frame.f_code.co_name))
+                frame = frame.f_back
+    finally:
+        if was_enabled:
+            gc.enable()
+    return functions
 
 
 @contextmanager

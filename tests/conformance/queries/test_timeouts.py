@@ -4,6 +4,7 @@ import asyncio
 import time
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 
 import pytest
 
@@ -117,6 +118,35 @@ def test_interrupted_writes_by_id_write_nothing(db):
     calls = [(items.put_many, slowly(*pairs)), (items.insert_many, slowly(*pairs))]
     assert_time_out(db, [*calls, (items.delete_many, slowly("d0", "d1"))])
     assert_time_out(db, [(items.clear,), (items.search, "text"), (items.put_arrow, None)], EXPIRED)
+
+
+WRITES = {
+    "put_many": lambda db: partial(db["items"].put_many, [("d0", {}), ("new", {})]),
+    "delete_many": lambda db: partial(db["items"].delete_many, ["d0", "d1"]),
+    "clear": lambda db: db["items"].clear,
+    "update_where": lambda db: partial(db["items"].update_where, {}, {"$inc": {"n": 1}}),
+    "delete_where": lambda db: partial(db["items"].delete_where, {"n": {"$gt": 0}}),
+    "upsert": lambda db: partial(db["items"].find_one_and_update, {"n": 9}, {"m": 1}, upsert=True),
+    "claim": lambda db: partial(db["items"].find_one_and_update, {}, {"m": 1}, "n", fields=["m"]),
+    "take": lambda db: partial(db["items"].find_one_and_delete, {}, "n"),
+    "batch": lambda db: partial(db.batch, [BatchOperation("update", "items", "d0", LATE)]),
+}
+
+
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize("name", WRITES)
+def test_a_write_times_out_only_before_its_effect(db, name):
+    """The deadline moves through the steps of the call, until the call succeeds."""
+    write, timeout = WRITES[name](db), 1e-6
+    for _ in attempts():
+        try:
+            write(timeout=timeout)
+            break
+        except QueryTimeoutError:
+            assert_unchanged(db)
+            timeout *= 1.3
+    assert {each.id: each.to_dict() for each in db["items"].scan()} != DOCUMENTS
+    assert all(each.version <= 2 for each in db["items"].scan())
 
 
 def test_typed_collections_take_a_timeout(db):

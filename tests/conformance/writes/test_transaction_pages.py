@@ -55,6 +55,7 @@ def test_ids_that_another_writer_has_inserted_do_not_shorten_a_page(db, users):
 
 
 def peak_of(call):
+    call()  # the first call may import modules
     tracemalloc.start()
     try:
         assert call() is not None

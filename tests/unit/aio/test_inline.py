@@ -8,6 +8,7 @@ import dataclasses
 import errno
 import itertools
 import os
+from functools import partial
 
 import pytest
 
@@ -17,7 +18,7 @@ from support.cluster.clusters import blocked_syncs
 from support.faults import fault
 from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, uses_thread, without_thread
-from support.waiting import attempts, eventually, run_async
+from support.waiting import attempts, eventually, repeat_until, run_async
 from velocity._core.engine import count_calls
 
 MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
@@ -131,7 +132,7 @@ def test_a_declined_call_has_no_effect_and_is_counted_once(run):
         counts = {name: each["count"] for name, each in (await db.calls()).items()}
         names = "put", "update", "batch", "find", "find_one_and_update"
         assert [counts[name] for name in names] == [1] * 5
-        assert not await uses_thread(jobs.get("a"))
+        await without_thread(lambda: jobs.get("a"))
         assert [(each.version, each.fields) for each in await jobs.get_many(["a", "b", "j0"])] == [
             (2, {"n": 1}),
             (1, {}),
@@ -157,15 +158,14 @@ def test_a_declined_call_consumes_no_iterator(run):
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_busy_task_lets_others_run(run, mode):
+    async def until_another_has_run(call):
+        other = asyncio.create_task(asyncio.sleep(0))
+        for _ in repeat_until(other.done):
+            await call()
+
     async def test(db, jobs):
         for call in (lambda: jobs.get("j1"), lambda: db.get("jobs", "j1"), lambda: jobs.count()):
-            other = asyncio.create_task(asyncio.sleep(0))
-            with thread_calls() as calls:
-                for _ in attempts():
-                    await call()
-                    if other.done():
-                        break
-            assert not calls
+            await without_thread(partial(until_another_has_run, call))
 
     run(test, mode)
 
