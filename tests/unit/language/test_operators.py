@@ -8,8 +8,8 @@ from datetime import datetime, timezone
 import pytest
 
 from velocity import QueryError
-from velocity.py.language.operators import Update
 from velocity.py.language.arguments import has_operators
+from velocity.py.language.operators import Update
 
 START = {"n": 1, "f": 0.5, "s": "x", "o": {"a": 1, "l": [1, {"b": 2}]}, "l": [1, 2], "z": None}
 
