@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import Scan
+from velocity._core.engine import IndexGone, Scan
+from velocity._core.errors import NotFoundError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked
 from velocity.py.embedded.planner.id_lookup import id_bytes, plan_by_id
 from velocity.py.embedded.streams import FEW, Test, in_order
 from velocity.py.language.arguments import Sort
+from velocity.py.language.conditions import conditions_of, has_document_operator
 from velocity.py.language.id_field import ID
 
 if TYPE_CHECKING:
     from velocity.py.embedded.queries import Queries
+
+_BEFORE_PLANNING = 64  # documents of a range that are examined in the time of making a plan
+_INDEX_COST = 4  # documents of a range that are examined in the time of one match of an index
 
 
 class IdQuery:
@@ -45,30 +51,75 @@ class IdQuery:
         """Return the matches in order. The caller reads at most `wanted` of them."""
         if not self._walks:
             return self._collection._planned(self.plan.rest, self._order, wanted, self._passes)
-        found = filter(self._passes, checked(self._by_id()))
+        found = self._walk(wanted if self.ordered else None, sort=True)
         if self.ordered:
             return found
         return in_order(self._collection, found, self._order, wanted, self._passes)
 
     def count(self) -> int:
         plan = self.plan
-        if plan.ids is None and self._walks and not self._tests:
+        if not self._walks:
+            return sum(1 for _ in self.documents(None))
+        if plan.ids is None and not self._tests:
             return sum(1 for _ in checked(Scan(self._collection, plan.low, plan.high, ids=True)))
-        return sum(1 for _ in self.documents(None))
+        return sum(1 for _ in self._walk(None, sort=False))
 
     def _passes(self, document: Document) -> bool:
         self.examined += 1
         return not self._tests or all(test(document) for test in self._tests)
 
-    def _by_id(self) -> Iterator[Document]:
+    def _walk(self, wanted: int | None, sort: bool) -> Iterator[Document]:
+        """Return the matches among the plan's ids, in id order if `sort` is set."""
         plan, reverse = self.plan, self._order[:1] == ((ID, -1),)
-        if plan.ids is None:
-            yield from Scan(self._collection, plan.low, plan.high, reverse)
-            return
-        ids = plan.ids[::-1] if reverse else plan.ids
+        if plan.ids is not None:
+            return filter(self._passes, checked(self._read(plan.ids[:: -1 if reverse else 1])))
+        scan = checked(Scan(self._collection, plan.low, plan.high, reverse))
+        if not plan.rest:
+            return filter(self._passes, scan)
+        return self._scan_or_index(iter(scan), reverse, wanted, sort)
+
+    def _read(self, ids: list[str]) -> Iterator[Document]:
         for at in range(0, len(ids), FEW):
             some = [id for id in ids[at : at + FEW] if 0 < len(id_bytes(id)) <= 1024]
             yield from (each for each in self._collection.get_many(some) if each is not None)
+
+    def _scan_or_index(
+        self, scan: Iterator[Document], reverse: bool, wanted: int | None, sort: bool
+    ) -> Iterator[Document]:
+        """Scan the range until that has cost as much as an index on the other conditions would,
+        then find the remaining matches with that index. The size of a range is not known before.
+        """
+        for document in islice(scan, _BEFORE_PLANNING):
+            if self._passes(document):
+                yield document
+        if self.examined < _BEFORE_PLANNING:
+            return
+        budget = self._scan_budget()
+        for document in islice(scan, budget):
+            if self._passes(document):
+                yield document
+        if budget is None or self.examined < _BEFORE_PLANNING + budget:
+            return
+        last = id_bytes(document.id)
+        low, high = (self.plan.low, last) if reverse else (last + b"\0", self.plan.high)
+
+        def remains(document: Document) -> bool:
+            id = id_bytes(document.id)
+            return low <= id and (high is None or id < high) and self._passes(document)
+
+        order: Sort = ((ID, -1 if reverse else 1),) if sort else ()
+        yield from self._collection._planned(self.plan.rest, order, wanted, remains)
+
+    def _scan_budget(self) -> int | None:
+        """Return the cost of the best index in scanned documents, or None if none can be used."""
+        rest = self.plan.rest
+        if has_document_operator(rest):  # $expr could fail on a document outside the range
+            return None
+        try:
+            plan = self._collection._planner().plan(rest, conditions_of(rest), (), None)
+        except (IndexGone, NotFoundError):
+            return None
+        return None if plan.kind == "scan" else plan.estimate * _INDEX_COST
 
 
 def _test_with_id(filter: Mapping[str, Any]) -> Test:

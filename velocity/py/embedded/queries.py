@@ -74,7 +74,7 @@ class Queries(QueryBase):
             try:
                 # The plan ignores `skip`, so that all pages of a query have the same order.
                 plan = self._planner().plan(filter, conditions, order, limit)
-                if plan.kind == "scan" and order and order[0][0] == ID:
+                if plan.kind == "scan" and not filter and order and order[0][0] == ID:
                     return self._query_by_id(filter, order, skip, limit)
                 documents, keys, examined, plan = self._execute(
                     plan, compiled, conditions, order, skip, limit

@@ -1,8 +1,8 @@
 """Plans queries on "_id", the document id, which is not among the encoded fields.
 
-Equality and $in read the documents directly, and comparisons scan a range of ids. Any other
-condition on the id is evaluated per document, with the id added to its fields, after the rest of
-the filter has been planned and run as usual.
+Equality and $in read the documents directly, and comparisons scan a range of ids, until an index
+on the rest of the filter is cheaper. Any other condition on the id is evaluated per document, with
+the id added to its fields, after the rest of the filter has been planned and run as usual.
 """
 
 from __future__ import annotations
