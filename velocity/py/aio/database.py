@@ -298,6 +298,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Close the database and shut down its threads. Calling it again does nothing."""
         try:
             await self._runner.wait(self._sync.close)
+        except asyncio.CancelledError:  # the call may not have reached a thread
+            self._runner.start(self._sync.close)
+            raise
         finally:
             self._loops.close()
             self._runner.end()

@@ -13,6 +13,7 @@ from __future__ import annotations
 import inspect
 from asyncio import sleep
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from functools import partial
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from velocity._core.engine import WouldBlock
@@ -80,9 +81,9 @@ def _run_claim(
     """
     runner, sync = wrapper._runner, wrapper._sync
     if runner.inline is None or sync._intercepts:
-        return uninterrupted_claim(_run(wrapper, name, args, kwargs))
+        return uninterrupted_claim(lambda: _run(wrapper, name, args, kwargs))
     limits = Limits(kwargs.pop("timeout", None))
-    claim = runner.wait(limits.run, getattr(sync, name), *args, **kwargs)
+    claim = partial(runner.wait, limits.run, getattr(sync, name), *args, **kwargs)
     return uninterrupted_claim(claim, limits.cancel)
 
 

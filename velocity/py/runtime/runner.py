@@ -77,6 +77,14 @@ class Runner:
             limits.cancel()
             raise
 
+    def start(self, call: Callable[[], object]) -> None:
+        """Run a call that no task waits for."""
+        detect_fork()
+        try:
+            self._executor.pool.submit(call)
+        except RuntimeError:  # the executor has been shut down
+            call()
+
     def must_yield(self) -> bool:
         """Return whether the running task has used up its turn. Call it once `calls_left` is 0.
 
