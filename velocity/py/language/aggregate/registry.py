@@ -138,7 +138,7 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
         _check_position(inner.at(name), name, position, len(stages))
         made = STAGES[name].compile(inner.at(name), argument)
         filter = argument if name == "$match" else None
-        compiled[-1:] = fuse(compiled[-1:], made)
+        compiled[-2:] = fuse(compiled[-2:], made)
     return compiled
 
 

@@ -90,6 +90,10 @@ class SortStage(Sort):
 
     def __init__(self, context: Context, spec: Any) -> None:
         super().__init__(context.location, spec)
+        self.needed: int | None = None  # documents that the following stages read at most
+
+    def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> list[Fields]:
+        return super().__call__(documents, limit or self.needed)
 
 
 class TopSort:
@@ -104,9 +108,12 @@ class TopSort:
 
 
 def fuse(before: list[Stage], made: Stage) -> list[Stage]:
-    """Return the previous stage, if any, and the new one, fused if that is cheaper."""
-    if before and isinstance(made, Limit) and isinstance(before[0], SortStage):
-        return [TopSort(before[0], made)]
+    """Return up to two previous stages and the new one, fused if that is cheaper."""
+    match [*before, made]:
+        case [*first, SortStage() as sort, Limit() as limit]:
+            return [*first, TopSort(sort, limit)]
+        case [SortStage() as sort, Skip() as skip, Limit() as limit]:
+            sort.needed = skip.count + limit.count
     return [*before, made]
 
 
