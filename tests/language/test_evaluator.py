@@ -13,7 +13,7 @@ import pytest
 
 import velocity
 from support.random_pipelines import PARTS, STRINGS, UNITS, RandomPipelines
-from velocity import MemoryLimitError, QueryError, QueryTimeoutError
+from velocity import MemoryLimitError, QueryError, QueryTimeoutError, SchemaError
 from velocity._core.engine import Evaluator
 from velocity._core.limits import Limits
 from velocity.py.api import aggregation
@@ -261,6 +261,31 @@ def test_deepest_values_are_grouped(db):
     group = {"$group": {"_id": None, "all": {"$push": {"in": ["$v"]}}}}
     assert collection.aggregate([group]) == [{"_id": None, "all": [{"in": [value]}]}]
     assert collection.aggregate([{"$project": {"_id": 0, "v": [["$v"]]}}]) == [{"v": [[value]]}]
+
+
+WRAPPED = {
+    "lists": {"$eq": [[["$a"]], [["$b"]]]},
+    "objects": {"$eq": [{"x": {"y": "$a"}}, {"x": {"y": "$b"}}]},
+    "joins": {"$eq": ["$first", "$second"]},
+}
+
+
+@pytest.mark.parametrize("name", WRAPPED)
+def test_values_too_deep_to_compare_are_not_taken_for_equal(db, name):
+    a, b = 1, 2
+    for _ in range(128):
+        a, b = [a], [b]
+    collection = db.create_collection("c")
+    collection.put_many((str(n), {"a": a, "b": b, "x": "x"}) for n in range(3))
+    db.create_collection("first").put("x", {"v": a, "x": "x"})
+    db.create_collection("second").put("x", {"v": b, "x": "x"})
+    joins = [
+        {"$lookup": {"from": each, "localField": "x", "foreignField": "x", "as": each}}
+        for each in ("first", "second")
+        if name == "joins"
+    ]
+    with pytest.raises(SchemaError, match="128"):
+        collection.aggregate([*joins, {"$group": {"_id": WRAPPED[name]}}])
 
 
 def test_results_share_no_objects(orders):

@@ -2,6 +2,7 @@
 #include "eval/join.h"
 
 #include "base/limits.h"
+#include "value/value_depth.h"
 #include "value/value_inline.h"
 
 #define OBJECT_HEAD 5u  /* bytes of a wide tag and its size */
@@ -81,6 +82,8 @@ vel_status join_add(vel_join *j, const vel_names *names, const uint8_t *record) 
     record_read(record, &r);
     vel_status status = append_document(j, names, &r);
     if (status) return status;
+    if (!value_nests_within(join_list(j, document).as.encoded, VALUE_DEPTH_MAX))
+        return VEL_MISMATCH;
     vel_cell value = join_document(j, document), item;
     for (uint32_t i = 0; i < j->path.count; i++) {
         if (cell_is_list(value)) return VEL_MISMATCH;

@@ -1,6 +1,7 @@
 /* operator_containers.c: see operators.h. */
 #include "eval/accumulator.h"
 #include "eval/operators.h"
+#include "value/value_depth.h"
 #include "value/value_inline.h"
 
 #define HEAD 6u  /* bytes of a wide tag, its size and a count below 128 */
@@ -77,6 +78,12 @@ vel_cell operator_path(vel_evaluator *x, const program_step *s, vel_cell c, uint
 }
 
 /* --- lists and objects ------------------------------------------------------------------------ */
+
+/* Decline a value that is nested too deeply for value_order. */
+static vel_cell within_depth(vel_cell c) {
+    bool fits = c.type != CELL_ENCODED || value_nests_within(c.as.encoded, VALUE_DEPTH_MAX);
+    return fits ? c : cell_declined();
+}
 
 static vel_cell build_list(vel_evaluator *x, const program_step *s, size_t row) {
     size_t at = build_begin(x);
@@ -184,8 +191,8 @@ static vel_cell joined(vel_evaluator *x, const vel_join *join, vel_cell local) {
 /* --- all rows --------------------------------------------------------------------------------- */
 
 static vel_cell of_row(vel_evaluator *x, const program_step *s, size_t row) {
-    if (s->op == STEP_LIST) return build_list(x, s, row);
-    if (s->op == STEP_OBJECT) return build_object(x, s, row);
+    if (s->op == STEP_LIST) return within_depth(build_list(x, s, row));
+    if (s->op == STEP_OBJECT) return within_depth(build_object(x, s, row));
     vel_cell a = vector_get(evaluator_argument(x, s, 0), row);
     switch (s->op) {
     case STEP_SIZE:

@@ -1,6 +1,6 @@
 /* edit_check.c: decides whether an edit program is covered, without a document. See edit.h. */
 #include "value/edit.h"
-#include "value/value_parts.h"
+#include "value/value_depth.h"
 
 static const char *const operator_names[EDIT_OPERATORS] = {
     [EDIT_SET] = "$set", [EDIT_UNSET] = "$unset", [EDIT_INC] = "$inc", [EDIT_MUL] = "$mul",
@@ -88,23 +88,6 @@ static bool argument_covered(edit_operator op, const vel_field *edit) {
     }
 }
 
-/* Whether a valid value nests at most `levels` lists and objects. */
-static bool nests_within(const uint8_t *value, size_t levels) {
-    if (*value < TAG_LIST8 || *value > TAG_OBJECT32) return true;
-    value_parts v = parts_read(value);
-    if (v.size / 2 < levels) return true;  /* each further level takes more than two bytes */
-    const uint8_t *end = v.data + v.size;
-    uint32_t count;
-    vel_field f;
-    if (!levels) return false;
-    for (const uint8_t *p = varint_read(v.data, end, &count); p < end; p = f.next) {
-        if (v.kind == KIND_OBJECT) field_read(p, end, &f);
-        else f = (vel_field){.value = p, .next = value_skip(p, end)};
-        if (!nests_within(f.value, levels - 1)) return false;
-    }
-    return true;
-}
-
 typedef struct { const uint8_t *text; size_t size; } edit_path;
 
 /* Whether `inner` is the path `outer`, or a path below it. */
@@ -137,7 +120,8 @@ bool edits_covered(const uint8_t *edits, size_t size) {
         paths[i] = (edit_path){edit.name + 1, edit.name_size - 1};
         size_t parts = count_parts(paths[i]);
         /* The last component counts as a level, because a list operator puts its argument in it. */
-        if (!parts || parts > VALUE_DEPTH_MAX || !nests_within(edit.value, VALUE_DEPTH_MAX - parts))
+        if (!parts || parts > VALUE_DEPTH_MAX ||
+            !value_nests_within(edit.value, VALUE_DEPTH_MAX - parts))
             return false;
         for (size_t j = 0; j < i; j++)
             if (is_within(paths[i], paths[j]) || is_within(paths[j], paths[i])) return false;
