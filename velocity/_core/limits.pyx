@@ -3,6 +3,7 @@
 cimport cython
 from cpython.dict cimport PyDict_Next
 from cpython.object cimport PyObject
+from cpython.pythread cimport PyThread_get_thread_ident
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.math cimport INFINITY
 
@@ -30,6 +31,7 @@ cdef extern from "Python.h":
 DEF SECONDS_MAX = 1e8   # longer timeouts are clamped
 DEF SHARED_MIN = 8      # an object with this many references is counted as shared
 DEF DEPTH_MAX = 200     # of the containers that are measured
+DEF CHECKED_BYTES = 1048576  # of one value that are measured between two checks of the limits
 
 cdef struct Scope:
     vel_limits limits  # first, so that a pointer to it is one to the scope
@@ -67,6 +69,7 @@ cdef class Limits:
     cdef double seconds
     cdef str remedy
     cdef bint nested, entered
+    cdef long thread         # that has entered them
     cdef list callbacks
 
     def __cinit__(self, timeout=None, *, memory=None, int peer=-1, str remedy=None,
@@ -94,12 +97,14 @@ cdef class Limits:
         own.owner, self.context = own.running[0], <object>own.running[0]
         if limits_enter(own):
             raise MemoryError()
-        self.entered = True
+        self.entered, self.thread = True, PyThread_get_thread_ident()
         Py_INCREF(self)  # the thread's list points into it
         return self
 
     def __exit__(self, kind, error, trace):
         if self.entered:
+            if self.thread != PyThread_get_thread_ident():  # that thread's list still has them
+                raise RuntimeError("limits must be left by the thread that entered them")
             limits_leave(&self.scope.limits)
             self.entered, self.context = False, None
             Py_DECREF(self)
@@ -214,34 +219,9 @@ def unlimited():
     return Limits(nested=False)
 
 
-cdef uint64_t size_of(PyObject *value, int depth) except? 0:
-    """Estimate the bytes of a value and of the objects that it does not share with many others."""
-    cdef Py_ssize_t at = 0
-    cdef PyObject *item
-    cdef uint64_t size
-    if depth > DEPTH_MAX or (depth and Py_REFCNT(value) >= SHARED_MIN):
-        return 0
-    kind = type(<object>value)
-    if kind is int or kind is float:
-        return 32
-    if kind is str or kind is bytes:
-        return 48 + len(<object>value)
-    if kind is dict:
-        size = 120 + 32 * len(<dict>value)
-        while PyDict_Next(<object>value, &at, NULL, &item):
-            size += size_of(item, depth + 1)
-        return size
-    if kind is list or kind is tuple:
-        size = 56 + 8 * len(<object>value)
-        for each in <object>value:
-            size += size_of(<PyObject *>each, depth + 1)
-        return size
-    return getsizeof(<object>value)
-
-
 @cython.final
 cdef class Meter:
-    cdef uint64_t size
+    cdef uint64_t size, next_check
     cdef readonly bint active
 
     def __cinit__(self):
@@ -250,8 +230,38 @@ cdef class Meter:
 
     cpdef add(self, value):
         if self.active:
-            self.size += 8 + size_of(<PyObject *>value, 0)
+            self.size += 8
+            self.next_check = self.size + CHECKED_BYTES
+            self.measure(<PyObject *>value, 0)
             check_held(self.size)
+
+    cdef int measure(self, PyObject *value, int depth) except -1:
+        """Add the bytes of a value and of the objects that it does not share with many others."""
+        cdef Py_ssize_t at = 0
+        cdef PyObject *item
+        if depth > DEPTH_MAX or (depth and Py_REFCNT(value) >= SHARED_MIN):
+            return 0
+        # A value that contains its parts twice at each level takes exponential time.
+        if self.size >= self.next_check:
+            self.next_check = self.size + CHECKED_BYTES
+            check_held(self.size)
+            check_limits()
+        kind = type(<object>value)
+        if kind is int or kind is float:
+            self.size += 32
+        elif kind is str or kind is bytes:
+            self.size += 48 + len(<object>value)
+        elif kind is dict:
+            self.size += 120 + 32 * len(<dict>value)
+            while PyDict_Next(<object>value, &at, NULL, &item):
+                self.measure(item, depth + 1)
+        elif kind is list or kind is tuple:
+            self.size += 56 + 8 * len(<object>value)
+            for each in <object>value:
+                self.measure(<PyObject *>each, depth + 1)
+        else:
+            self.size += <uint64_t>getsizeof(<object>value)
+        return 0
 
 
 @cython.final

@@ -8,9 +8,9 @@ import pytest
 import velocity
 from support.threads import run_threads
 from support.waiting import run_async
-from velocity import QueryTimeoutError
+from velocity import MemoryLimitError, QueryTimeoutError
 from velocity._core.engine import Sorter
-from velocity._core.limits import Limits, check, is_limited, unlimited
+from velocity._core.limits import Limits, Meter, check, is_limited, unlimited
 
 pytestmark = pytest.mark.unsampled
 
@@ -79,6 +79,36 @@ def test_limits_apply_to_the_calls_within_them_unless_they_are_suspended():
             check()
         assert run_threads(lambda _: is_limited(), 1) == [False]
     assert not is_limited()
+
+
+def test_only_the_thread_that_entered_limits_may_leave_them():
+    def leave(_):
+        with pytest.raises(RuntimeError, match="thread that entered them"):
+            limits.__exit__(None, None, None)
+
+    with Limits(3600) as limits:
+        run_threads(leave, 1)
+        assert is_limited()
+    assert not is_limited()
+
+
+def test_measuring_a_value_stops_at_the_limits():
+    class Leaf:
+        visits = 0
+
+        def __sizeof__(self):
+            Leaf.visits += 1
+            assert Leaf.visits < 100_000, "the walk must end long before its 2**60 leaves"
+            return 1000
+
+    value = Leaf()
+    for _ in range(60):
+        value = [value, value]  # as `$reduce` can build it
+    with Limits(memory=100_000), pytest.raises(MemoryLimitError):
+        Meter().add(value)
+    with cancelled(), Limits(memory=1 << 60), pytest.raises(QueryTimeoutError):
+        Meter().add(value)
+    assert Leaf.visits
 
 
 def test_coroutines_of_one_thread_have_their_own_limits():
