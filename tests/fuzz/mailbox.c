@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     box->request_head =
         (mail_head){.count = 1, .request = 7, .kind = data[0], .size = load_u32(data + 1)};
     if (!mailbox_take(box, &request, &kind, &payload)) {
-        CHECK(request == 7 && (kind == FRAME_READ || kind == FRAME_APPLY));
+        CHECK(request == 7 && (kind == FRAME_READ || kind == FRAME_APPLY || kind == FRAME_CALL));
         CHECK(payload.size == box->request_head.size && payload.size <= MAIL_REQUEST_MAX);
         CHECK(!payload.size || !memcmp(payload.data, box->request, payload.size));
     }

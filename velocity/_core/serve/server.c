@@ -288,7 +288,7 @@ vel_status server_open(vel_handler *handler, vel_statements *statements, const i
     vel_status status = s && count <= SERVER_SOCKETS_MAX ? VEL_OK : VEL_E_NOMEM;
     if (!status) {
         s->handler = handler;
-    s->statements = statements;
+        s->statements = statements;
         s->pid = getpid();
         s->stall_timeout = stall_timeout;
         s->marks = marks;
