@@ -185,8 +185,11 @@ vel_status nested_build(const vel_column *c, const vel_names *names, nested_node
     int64_t at = 0;
     for (size_t row = 0; !status && row < c->types.size; row++) {
         if (c->types.data[row] != COLUMN_OTHER) continue;
-        status = add_value(root, row, c->text.data + at, names, 0);
+        const uint8_t *value = c->text.data + at;
         at = load_i64(c->values.data + sizeof at * (row + 1));
+        /* A duplicate field in a malformed body leaves text that belongs to no row. */
+        if (value_skip(value, c->text.data + at) != c->text.data + at) return DECLINED;
+        status = add_value(root, row, value, names, 0);
     }
     return status ? status : finish(root, c->types.size);
 }
