@@ -155,7 +155,7 @@ static vel_status find_files(salvager *s) {
         if (status) break;
         s->files[s->file_count++] = f;
     }
-    closedir(d);
+    file_close_listing(d);
     if (s->file_count) qsort(s->files, s->file_count, sizeof *s->files, compare_files);
     return status;
 }

@@ -27,7 +27,7 @@ static void remove_unlisted(const vel_engine *e, const run_manifest *l, uint64_t
         segment_name(path, sizeof path, e->directory, id, "run");
         file_discard(e->directory, path);
     }
-    closedir(d);
+    file_close_listing(d);
 }
 
 void checkpoint_clear(vel_engine *e) {
@@ -44,7 +44,7 @@ static uint64_t first_unused_run_id(const vel_engine *e) {
     if (directory_list(e->directory, &d, NULL)) return next;
     while ((entry = directory_next(d)))
         if (segment_name_read(entry->d_name, "run", &id) && id >= next) next = id + 1;
-    closedir(d);
+    file_close_listing(d);
     return next;
 }
 

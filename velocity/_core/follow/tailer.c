@@ -100,7 +100,7 @@ static vel_status list_new(const vel_tailer *t, vel_buffer *ids, vel_error *erro
         store_u64(ids->data + ids->size, id);
         ids->size += sizeof id;
     }
-    closedir(d);
+    file_close_listing(d);
     if (ids->size) qsort(ids->data, ids->size / sizeof(uint64_t), sizeof(uint64_t), compare_ids);
     return status;
 }

@@ -43,7 +43,7 @@ static vel_status list_files(recovery *r, bool *foreign) {
                  strcmp(name, "RUNS") && !strstr(name, ".hint") && !strstr(name, ".run"))
             *foreign = true;
     }
-    closedir(d);
+    file_close_listing(d);
     return status;
 }
 
@@ -332,7 +332,7 @@ static void remove_legacy_files(const recovery *r) {
         snprintf(path, sizeof path, "%.960s/%.32s", r->e->directory->path, name);
         file_discard(r->e->directory, path);
     }
-    closedir(d);
+    file_close_listing(d);
 }
 
 /* --- the whole recovery ----------------------------------------------------------------------- */

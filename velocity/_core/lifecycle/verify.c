@@ -217,7 +217,7 @@ static vel_status find_segments(const vel_directory *in, bool *found, vel_error 
     if (status) return status;
     while (!*found && (entry = directory_next(d)))
         *found = segment_name_read(entry->d_name, "seg", &id);
-    closedir(d);
+    file_close_listing(d);
     return VEL_OK;
 }
 

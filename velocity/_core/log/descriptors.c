@@ -105,13 +105,25 @@ int file_duplicate(int fd) {
     return adopt(duplicate(fd));
 }
 
+/* Requires: fork_gate. */
+static void untrack(int fd) {
+    pthread_mutex_lock(&tracked_lock);
+    if ((size_t)fd < tracked.size) tracked.data[fd] = 0;
+    pthread_mutex_unlock(&tracked_lock);
+}
+
 /* Not retried on EINTR: the descriptor is closed anyway, and another thread may have reused it. */
 void file_close(int fd) {
     if (fd < 0) return;
     gate_enter();
-    pthread_mutex_lock(&tracked_lock);
-    if ((size_t)fd < tracked.size) tracked.data[fd] = 0;
-    pthread_mutex_unlock(&tracked_lock);
+    untrack(fd);
     close(fd);
+    pthread_rwlock_unlock(&fork_gate);
+}
+
+void file_close_listing(DIR *listing) {
+    gate_enter();
+    untrack(dirfd(listing));
+    closedir(listing);
     pthread_rwlock_unlock(&fork_gate);
 }

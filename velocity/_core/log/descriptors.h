@@ -13,9 +13,11 @@
 #ifndef VEL_DESCRIPTORS_H
 #define VEL_DESCRIPTORS_H
 
+#include <dirent.h>
+
 #include "base/base.h"
 
-/* These return a descriptor, or -1 with errno. Only file_close may close it. */
+/* These return a descriptor, or -1 with errno. Only the functions below may close it. */
 
 /* As openat; mode: O_* flags. Bypasses fault injection and file observers (faults.h). */
 int file_open_at(int at, const char *name, int mode);
@@ -26,5 +28,7 @@ int file_duplicate(int fd);
 
 /* An fd below 0 is ignored. */
 void file_close(int fd);
+/* As closedir, for the result of fdopendir on such a descriptor. */
+void file_close_listing(DIR *listing);
 
 #endif

@@ -23,13 +23,12 @@ void directory_close(vel_directory *d) {
 }
 
 vel_status directory_list(const vel_directory *d, DIR **out, vel_error *error) {
-    /* A descriptor with its own position. Not from file_open_at, because closedir closes it. */
-    int fd = RETRY_INTERRUPTED(openat(d->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    int fd = file_open_at(d->fd, ".", O_RDONLY | O_DIRECTORY);  /* it has its own position */
     do *out = fd < 0 ? NULL : fdopendir(fd);
     while (!*out && fd >= 0 && errno == EINTR);
     if (*out) return VEL_OK;
     int e = errno;
-    if (fd >= 0) close(fd);
+    file_close(fd);
     return file_fail(error, e, d->path, "list the directory");
 }
 

@@ -13,6 +13,7 @@
 #include <dirent.h>
 
 #include "base/base.h"
+#include "log/descriptors.h"
 
 typedef struct {
     int fd;                   /* -1: not open */
@@ -30,7 +31,7 @@ void directory_close(vel_directory *d);
 vel_status directory_sync(const vel_directory *d, vel_error *error);
 /* Make the directory's own entry in its parent durable. VEL_E_FULL: no descriptor was available. */
 vel_status directory_sync_name(const vel_directory *d, vel_error *error);
-/* List the directory from its first entry. The caller calls closedir. */
+/* List the directory from its first entry. The caller calls file_close_listing. */
 vel_status directory_list(const vel_directory *d, DIR **out, vel_error *error);
 /* readdir, retried on EINTR. */
 struct dirent *directory_next(DIR *d);
