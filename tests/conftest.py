@@ -6,6 +6,7 @@ import ctypes
 import faulthandler
 import gc
 import os
+import pkgutil
 import re
 import shutil
 import sys
@@ -207,8 +208,18 @@ def pytest_collection_finish():
     gc.freeze()  # otherwise every full collection scans the objects of all tests
 
 
+def import_deferred_modules():
+    """Otherwise an import would count in the time or memory of whichever test first causes it, or
+    fail in one that has dropped its privileges or used up its descriptors."""
+    for name in ("api", "backup", "config", "embedded", "language", "monitoring", "records"):
+        path = Path(velocity.__file__).parent / "py" / name
+        for module in pkgutil.walk_packages([str(path)], f"velocity.py.{name}."):
+            pkgutil.resolve_name(module.name)
+
+
 def pytest_configure(config):
     import_numpy_unwatched()
+    import_deferred_modules()
     root = os.environ.get("VELOCITY_TEST_ROOT")
     if root is None and os.path.isdir(MEMORY_ROOT) and os.access(MEMORY_ROOT, os.W_OK):
         root = MEMORY_ROOT if shutil.disk_usage(MEMORY_ROOT).free >= MIN_FREE_BYTES else None

@@ -38,7 +38,7 @@ def test_a_corrupt_node_stops_until_it_is_rebuilt(tmp_path, caplog, leads):
         corrupt(cluster.nodes["n2"])
         one["jobs"].put("b", {})
         eventually(lambda: cluster.nodes["n2"]._backend.node.divergence)
-        assert "node 'n2' has diverged" in caplog.text
+        eventually(lambda: "node 'n2' has diverged" in caplog.text)
         eventually(lambda: one.cluster.leader() in ("n1", "n3"))
         cluster.stop("n2")
         two = cluster.start("n2")

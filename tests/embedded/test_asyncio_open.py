@@ -57,11 +57,12 @@ def test_every_method_has_an_async_counterpart():
         (velocity.VelocityDB, velocity.aio.AsyncVelocityDB),
         (velocity.Collection, velocity.aio.AsyncCollection),
     ]
+    not_awaited = {"aggregate_cursor", "cursor", "memoize", "transaction", "watch"}
     for sync, mirror in pairs:
         names = {name for name in dir(sync) if not name.startswith("_")}
         assert names <= set(dir(mirror)), names - set(dir(mirror))
         for name in names:
-            if callable(getattr(sync, name)) and name not in ("memoize", "transaction", "watch"):
+            if callable(getattr(sync, name)) and name not in not_awaited:
                 method = getattr(mirror, name)
                 assert inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method), (
                     name

@@ -640,6 +640,43 @@ def raise_unmet(name: str, id: str | None, unmet: int) -> NoReturn:
 class TransactionBase:
     """The frequent methods of a Transaction on an embedded database."""
 
+    def commit(self) -> None: ...
+    def get(self, collection: str, id: str, default: Any = None) -> Any: ...
+    def insert(
+        self,
+        collection: str,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+    ) -> int: ...
+    def put(
+        self,
+        collection: str,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+    ) -> int: ...
+    def replace(
+        self,
+        collection: str,
+        id: str | Document,
+        fields: Fields | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+    ) -> int: ...
+    def update(
+        self,
+        collection: str,
+        id: str,
+        fields: Fields | Sequence[Mapping[str, Any]],
+        *,
+        ttl: TimeToLive | None = None,
+        array_filters: Sequence[Mapping[str, Any]] | None = None,
+    ) -> int: ...
+    def delete(self, collection: str, id: str) -> bool: ...
+
 def begin_transaction(
     kind: type[T], db: object, engine: Engine | None, handles: dict[str, Any]
 ) -> T | None:

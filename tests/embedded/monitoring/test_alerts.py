@@ -30,7 +30,7 @@ def logged(caplog):
 def test_nearly_full_disk_is_logged_once_and_recovers(tmp_path, monkeypatch, caplog):
     free = GIB
     monkeypatch.setattr(
-        alerts.shutil,
+        shutil,
         "disk_usage",
         lambda path: SimpleNamespace(total=100 * GIB, used=0, free=free),
     )
@@ -51,7 +51,7 @@ def test_disk_alert_requires_low_fraction_and_low_free_bytes(monkeypatch):
         (5000 * GIB, 50 * GIB, False),
     ):
         usage = SimpleNamespace(total=total, free=free)
-        monkeypatch.setattr(alerts.shutil, "disk_usage", lambda path, usage=usage: usage)
+        monkeypatch.setattr(shutil, "disk_usage", lambda path, usage=usage: usage)
         assert (alerts.disk_alert("/data") is not None) == warns
 
 
@@ -161,7 +161,7 @@ def test_lag_alert_reports_the_delay():
 def test_alerts_appear_in_the_metrics(tmp_path, monkeypatch):
     prometheus_client = pytest.importorskip("prometheus_client")
     usage = SimpleNamespace(total=GIB, free=0)
-    monkeypatch.setattr(alerts.shutil, "disk_usage", lambda path: usage)
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: usage)
     with velocity.open(tmp_path / "data") as db:
         registry = prometheus_client.CollectorRegistry()
         registry.register(db.metrics())

@@ -49,7 +49,8 @@ def test_slow_open_is_logged(persistent, caplog, monkeypatch):
     assert f"{persistent.path}: opening took" in text
 
 
-def test_size_that_suggests_the_wrong_unit_is_logged(tmp_path, caplog):
+def test_size_that_suggests_the_wrong_unit_is_logged(tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr(opening, "SLOW_OPEN", float("inf"))  # such a cache takes long to set up
     with velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size=16 * 2**20) as db:
         db.create_collection("users").put("a", {})
     (text,) = texts(caplog, logging.WARNING)

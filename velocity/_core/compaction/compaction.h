@@ -19,8 +19,11 @@ typedef enum {
 vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
                           vel_error *error);
 bool compaction_is_worthwhile(vel_engine *e);  /* requires commit_lock */
-bool compaction_should_compress(vel_engine *e);  /* is COMPACT_OLD due? Requires commit_lock */
-void compaction_begin(vel_engine *e);  /* call right after the engine is opened */
+/* Whether a COMPACT_OLD pass is due. Requires: commit_lock. */
+bool compaction_should_compress(vel_engine *e);
+
+/* Call right after the engine is opened. Takes commit_lock. */
+void compaction_begin(vel_engine *e);
 /* Start a pass in the background if an earlier one failed and its backoff has elapsed. Schedules
  * another call (background_retry_later) while a retry is pending. Takes commit_lock. */
 void compaction_retry(vel_engine *e);

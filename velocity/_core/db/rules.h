@@ -29,7 +29,7 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
 /* Validate a body against the current schema, as schema_fit does. Takes commit_lock. */
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                           int mode, vel_buffer *out, vel_error *error);
-/* Like rules_validate, but returns VEL_BUSY instead of waiting for the lock. */
+/* Like rules_validate, but returns VEL_BUSY instead of waiting. Takes commit_lock. */
 vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                               int mode, vel_buffer *out, vel_error *error);
 /* Validate a complete document against `next` before it is written (evolve.h). Requires
