@@ -43,9 +43,9 @@ _TYPES: dict[Any, int] = {
     16: _INT, 18: _INT,
 }  # fmt: skip
 _FLAGS = {"i": re.I, "m": re.M, "s": re.S, "x": re.X, "u": re.U}
-_SPECIAL = re.compile(r"[.^$*+?{}\[\]\\|()]")
+_SPECIAL = r"[.^$*+?{}\[\]\\|()]"
 # A repetition count, a repeatable atom, or a parenthesis.
-_PART = re.compile(r"\{(\d+)(?:,\d*)?\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|.", re.S)
+_PART = r"(?s)\{(\d+)(?:,\d*)?\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|."
 
 
 def kind_of(value: Any) -> str:
@@ -195,7 +195,7 @@ def literal_of(pattern: str, flags: int) -> tuple[bool, str] | None:
         return None
     starts = pattern.startswith("^") and not flags & re.M
     text = pattern[1:].removesuffix(".*") if starts else pattern
-    return None if _SPECIAL.search(text) else (starts, text)
+    return None if re.search(_SPECIAL, text) else (starts, text)
 
 
 def native_source(pattern: str) -> bytes | None:
@@ -251,7 +251,7 @@ def expanded_size(pattern: str) -> int:
     to compile it depend on this number.
     """
     sizes, last = [0], 0  # sizes of the open groups, and of the previous part
-    for part in _PART.finditer(pattern):
+    for part in re.finditer(_PART, pattern):
         if part[1]:
             times = int(part[1][:9])
             sizes[-1] += last * (times - 1)

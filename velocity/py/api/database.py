@@ -29,10 +29,10 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
+from velocity.py.api.local_backends import backend_for_config
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
-from velocity.py.api.registry import backend_for_config
 from velocity.py.api.signatures import method_signature
 from velocity.py.api.tracing import Tracer
 from velocity.py.api.transaction import DirectTransaction, Transaction
@@ -113,6 +113,10 @@ class VelocityDB:
         if not isinstance(config, Config):
             raise ConfigError(f"config must be a Config, got {type(config).__name__}")
         self._tracer = Tracer() if tracing or config.tracing else None
+        if ":/" in (data_dir := os.fspath(config.data_dir or "")):
+            from velocity.py.api.registry import reject_url
+
+            reject_url(data_dir)
         self._opened = backend_for_config(config) if backend is None else backend
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
         # A cluster node wraps its own backends, and there a failed lookup is routine.

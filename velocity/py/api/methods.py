@@ -43,7 +43,7 @@ class Access(Enum):
     ADMIN = "admin"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Method:
     """The description of one database or collection method, as listed in `METHODS`.
 

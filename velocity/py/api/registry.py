@@ -1,7 +1,4 @@
-"""Finds the backend for a Config or a URL.
-
-Backends are built on this package, so they are named here and imported on first use.
-"""
+"""Finds the backend for a URL or a server's address."""
 
 from __future__ import annotations
 
@@ -9,15 +6,14 @@ import os
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from importlib import import_module
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.backend import Backend
-from velocity.py.config.settings import Config
+from velocity.py.api.local_backends import load
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
@@ -30,10 +26,6 @@ ENTRY_POINTS = "velocity.backends"  # the group in which other packages register
 _SCHEME = re.compile(r"(?!unix$)[a-z][a-z0-9+.-]*", re.IGNORECASE | re.ASCII)
 _MISTYPED_URL = re.compile(r"(?!unix:).*[@?]", re.DOTALL)
 
-_EMBEDDED = "velocity.py.backends.embedded:EmbeddedBackend"
-_SHARED = "velocity.py.shared.opening:open_shared"
-_NODE = "velocity.py.cluster.backend:NodeBackend"
-_OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
 _REMOTE = "velocity.py.client.remote:open_remote"
 _MONGODB = "velocity.py.mongodb.backend:MongoBackend"
 
@@ -60,21 +52,7 @@ class ConnectOptions:
 Factory = Callable[[str, ConnectOptions], Backend]
 
 
-def backend_for_config(config: Config) -> Backend:
-    """Open the database that the settings describe."""
-    if config.data_dir:
-        _reject_url(os.fspath(config.data_dir))
-    if config.cluster is not None:
-        name = _NODE
-    elif config.data_dir and os.path.exists(os.path.join(config.data_dir, "replicated/MANIFEST")):
-        name = _OFFLINE_NODE
-    else:
-        name = _SHARED if config.share else _EMBEDDED
-    backend: Backend = _load(name)(config)
-    return backend
-
-
-def _reject_url(data_dir: str) -> None:
+def reject_url(data_dir: str) -> None:
     """A URL is also a valid relative path, which would silently create an empty database."""
     scheme, separator, rest = data_dir.partition(":/")  # pathlib removes the second slash
     if not separator or not _SCHEME.fullmatch(scheme.strip()) or os.path.exists(data_dir):
@@ -95,7 +73,7 @@ def backend_for_addresses(addresses: list[str], options: ConnectOptions) -> Back
             "an address must be HOST:PORT or unix:PATH, without credentials or parameters. A URL "
             "must start with its scheme and ://, as in mongodb://host/database"
         )
-    backend: Backend = _load(_REMOTE)(addresses, options)
+    backend: Backend = load(_REMOTE)(addresses, options)
     return backend
 
 
@@ -119,7 +97,7 @@ def _velocity_url(url: str, options: ConnectOptions) -> Backend:
 def _mongodb_url(url: str, options: ConnectOptions) -> Backend:
     if find_spec("pymongo") is None:
         raise ConfigError(missing_extra("the MongoDB backend", "pymongo", "mongodb"))
-    backend: Backend = _load(_MONGODB)(url, options)
+    backend: Backend = load(_MONGODB)(url, options)
     return backend
 
 
@@ -201,8 +179,3 @@ def _installed(scheme: str) -> Factory:
         kind = type(factory).__name__
         raise ConfigError(f"the {scheme!r} backend {point.value} must be callable, got {kind}")
     return factory
-
-
-def _load(name: str) -> Any:
-    module, _, attribute = name.partition(":")
-    return getattr(import_module(module), attribute)

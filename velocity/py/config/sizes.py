@@ -9,7 +9,7 @@ import re
 logger = logging.getLogger("velocity")
 
 _UNITS = "BKMGT"
-_SIZE = re.compile(r"\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*", re.IGNORECASE)
+_SIZE = r"(?i)\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*"
 
 
 def size_of(text: str) -> int | None:
@@ -17,7 +17,7 @@ def size_of(text: str) -> int | None:
 
     Units are powers of 1,024.
     """
-    match = _SIZE.fullmatch(text)
+    match = re.fullmatch(_SIZE, text)
     if match is None:
         return None
     return int(float(match[1]) * 1024 ** _UNITS.index((match[2] or "B").upper()))

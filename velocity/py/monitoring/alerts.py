@@ -32,7 +32,7 @@ CLOCK_SET = 3600.0  # seconds for which a clock change is reported
 CLOCK_SKEW = 1.0  # seconds by which the clocks of cluster nodes may differ
 CERTIFICATE = timedelta(days=21)
 
-_STAMPED = re.compile(r"\d+-\d+-\d+T[\d:]+Z")  # the newest timestamp, in the core's check
+_STAMPED = r"\d+-\d+-\d+T[\d:]+Z"  # the newest timestamp, in the core's check
 
 
 def disk_alert(directory: str) -> str | None:
@@ -74,7 +74,7 @@ def memory_alert(replicated: Iterable[Engine], limit: int) -> str | None:
 
 def clock_alert(check: str, now: datetime) -> str | None:
     """Return an alert if documents have timestamps well in the future."""
-    stamped = _STAMPED.search(check)
+    stamped = re.search(_STAMPED, check)
     if stamped is None:
         return None
     newest = datetime.strptime(stamped[0], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=timezone.utc)
