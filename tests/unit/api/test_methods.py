@@ -82,7 +82,9 @@ def test_a_row_describes_its_method(name):
     assert method.wire is not None or not method.push_down
     # These two reach the backend through other methods.
     refused = method.access is Access.WRITE and name not in ("memoize", "__setitem__")
-    if (refused or method.push_down or method.traced or method.atomic) and "item__" not in name:
+    if name == "transaction":  # it calls `_intercept` itself, unless the core begins it
+        assert "_intercept" in attribute.__code__.co_names
+    elif (refused or method.push_down or method.traced or method.atomic) and "item__" not in name:
         assert hasattr(attribute, "__wrapped__"), "the method must be marked @intercepted"
 
 
