@@ -103,14 +103,14 @@ def compile_flags():
 
 
 def generated_flags(extension):
-    """Return the flags for Cython's output. It is two thirds of the machine code and mostly calls
-    the interpreter, so -O3 would lengthen the build without making it faster.
+    """Return the flags for Cython's output, which takes twice as long to compile with -O3. Only
+    the hot extensions gain from that: with -O2, a put needs 4% more instructions.
     """
     # GCC needs 15 seconds to check the indentation of the engine's file.
     flags = [*extension.extra_compile_args, "-Wno-misleading-indentation"]
-    if "-O3" not in flags:
-        return flags
-    return [*flags, "-O2"] if extension.name in HOT else [*flags, "-O1", "-fno-lto", "-w"]
+    if "-O3" in flags and extension.name not in HOT:
+        flags += ["-O1", "-fno-lto", "-w"]  # -O1 reports initialized values as uninitialized
+    return flags
 
 
 def extensions():
