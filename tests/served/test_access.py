@@ -163,7 +163,7 @@ def test_frames_for_another_collection_are_rejected(db, tmp_path, through_mailbo
             if mailbox is None:
                 raw.send(7, call.kind, call.payload)
             else:
-                assert mailbox.exchange(7, call.kind, call.payload) is WAITING
+                assert mailbox.exchange(7, call.kind, call.payload, int) is WAITING
             reply = raw.channel.receive()
             assert reply.kind == ERROR
             error = error_of(decoded(reply.payload))

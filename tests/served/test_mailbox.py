@@ -21,7 +21,7 @@ from support.threads import running
 from support.waiting import eventually, join, waitpid
 from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
-from velocity.py.wire.frames import APPLY, MAILBOX, READ, Channel
+from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, Channel
 
 
 @pytest.fixture
@@ -89,8 +89,8 @@ def test_fork_has_its_own_mailbox(db, server):
 
 @pytest.mark.parametrize(
     ("kind", "payload"),
-    [(READ, b""), (APPLY, b"\xff" * 100), (4, b""), (0, b""), (255, b"x" * 1000)],
-    ids=["empty", "garbage", "a call", "kind 0", "kind 255"],
+    [(READ, b""), (APPLY, b"\xff" * 100), (RESULT, b""), (0, b""), (255, b"x" * 1000)],
+    ids=["empty", "garbage", "a reply", "kind 0", "kind 255"],
 )
 def test_invalid_request_in_the_mailbox_is_rejected(kind, payload, db, server):
     with (
@@ -100,6 +100,17 @@ def test_invalid_request_in_the_mailbox_is_rejected(kind, payload, db, server):
         assert remote.ask(kind, payload) is WAITING
         assert b"received an invalid request" in Raw.read_all(remote)
         assert other.get("a")["n"] == 0
+
+
+def test_invalid_call_in_the_mailbox_gets_an_error_as_on_the_socket(db, server):
+    with MailCaller(server.addresses[0], db["users"]) as remote:
+        assert remote.ask(CALL, b"") is WAITING
+        reply = remote.channel.receive()
+        with Raw(server.addresses[0]) as raw:
+            raw.greet()
+            raw.send(7, CALL, b"")
+            assert reply.kind == ERROR and reply == raw.channel.receive()
+        assert remote.get("a")["n"] == 0
 
 
 def test_disconnected_clients_leave_no_threads(db, server):

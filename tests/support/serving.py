@@ -118,7 +118,7 @@ class MailCaller(Caller):
         return super().run(call)
 
     def ask(self, kind: int, payload: bytes) -> Any:
-        return self.mailbox.exchange(7, kind, payload)
+        return self.mailbox.exchange(7, kind, payload, int)
 
 
 @contextmanager

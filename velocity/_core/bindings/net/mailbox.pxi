@@ -97,7 +97,7 @@ cdef class Mailbox:
         memcpy(buffer, self.box.reply, size)  # the server could modify it during decoding
         return call._finish(buffer, size)
 
-    def exchange(self, uint32_t request, uint8_t kind, bytes payload not None, check_alive=int):
+    def exchange(self, uint32_t request, uint8_t kind, bytes payload not None, check_alive):
         """Send any request and return the reply's payload, or ENDED or WAITING as in `ask`."""
         cdef mail_reply outcome = self._wait(request, kind, payload, check_alive)
         if outcome != REPLY_READY:
