@@ -119,7 +119,10 @@ def test_client_processes_get_each_process_once(adapter, url):
         for program in programs:
             print(file=program.stdin, flush=True)
         taken = {name: output_of(program) for name, program in zip("abc", programs)}
-    assert sorted(sum(taken.values(), [])) == sorted(ids)
+    reported = sum(taken.values(), [])
+    twice = [(name, id) for name in taken for id in taken[name] if reported.count(id) > 1]
+    assert not twice, [(name, adapter.db["processes"][id].to_dict()) for name, id in twice]
+    assert set(reported) == set(ids)
     executor_ids = {
         each.executorname: each.executorid for each in adapter.get_executors_by_colony_name(COLONY)
     }
