@@ -1,7 +1,7 @@
 """Runs a query of an embedded collection a few documents at a time.
 
 No document is returned twice, and each matched the filter when it was read. A sort that no index
-provides keeps only the sort key and the id of each match, unless few documents are wanted, and
+provides keeps only the sort key and the id of each match, unless the limit is small, and
 reads the documents again as they are returned.
 """
 
