@@ -144,3 +144,21 @@ def test_stopping_server_completes_calls_in_flight(cluster):
             join(thread)
         assert made == [10 * WRITES + 1] * THREADS
         assert [jobs[f"{n}"].version for n in range(THREADS)] == made
+
+
+def test_call_refused_before_the_shutdown_is_announced_is_resent(cluster):
+    with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as db:
+        jobs = db.create_collection("jobs", consistency="strong")
+        server, multiplexer = cluster.nodes["n1"]._backend.server, db._backend.multiplexer
+        with multiplexer._pooled_call, ThreadPoolExecutor() as threads:  # forces multiplexing
+            jobs.put("a", {})
+            jobs.put("a", {})
+            shared = multiplexer._shared
+            with server._lock:  # delays the announcement
+                stopped = threads.submit(cluster.stop, "n1")
+                join(server._acceptor.thread)
+                written = threads.submit(jobs.put, "a", {})
+                eventually(lambda: shared.stopping or written.done())
+            stopped.result(DEADLINE)
+            cluster.start("n1")
+            assert written.result(DEADLINE) == 3

@@ -28,7 +28,6 @@ from velocity.py.wire.features import MAILBOX_QUERIES, Features
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
     CALL,
-    ERROR,
     MAILBOX,
     RESULT,
     Channel,
@@ -36,7 +35,7 @@ from velocity.py.wire.frames import (
     Message,
     framed,
 )
-from velocity.py.wire.handshake import SHUTTING_DOWN, STOP_NOTICE
+from velocity.py.wire.handshake import SHUTTING_DOWN, is_stop_notice
 from velocity.py.wire.tcp import configure_tcp
 from velocity.py.wire.tls_errors import without_internals
 
@@ -208,7 +207,7 @@ class Connection(Channel):
         while True:
             reply = self.receive()
             if reply.request == self.state.request:
-                return None if reply.kind == ERROR and reply.payload == STOP_NOTICE else reply
+                return None if is_stop_notice(reply) else reply
             if reply.request != 0:
                 raise FrameError(
                     f"protocol error: expected the reply to request {self.state.request}, got the "

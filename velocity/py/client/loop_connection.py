@@ -17,8 +17,8 @@ from velocity._core.errors import UnavailableError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import LoopRequests, TaskWait, resume_tasks
 from velocity.py.client.connection import BROKEN, Connection, reason, unknown_outcome
-from velocity.py.wire.frames import ERROR, FrameError, Message
-from velocity.py.wire.handshake import STOP_NOTICE
+from velocity.py.wire.frames import FrameError, Message
+from velocity.py.wire.handshake import is_stop_notice
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, TimerHandle
@@ -111,7 +111,7 @@ class LoopConnection(LoopRequests):
                         self._written = 0  # no unanswered request has had an effect
                         raise EOFError("the server is shutting down")
                     continue
-                if message.kind == ERROR and message.payload == STOP_NOTICE:
+                if is_stop_notice(message):
                     self.stopping = True
                 else:
                     request.kind, request.reply = message.kind, message.payload
@@ -133,7 +133,7 @@ class LoopConnection(LoopRequests):
             raise FrameError(f"protocol error: got a reply to unknown request {message.request}")
         self.stopping = True
         # Another notice may precede the replies to earlier requests that are still running.
-        is_proof = message.payload == STOP_NOTICE or not self.pipelined
+        is_proof = is_stop_notice(message) or not self.pipelined
         return is_proof and bool(self.connection.about.get("final_notice"))
 
     def _lose(self, failure: UnavailableError) -> list[TaskWait]:

@@ -24,6 +24,7 @@ from velocity.py.client.pool import Pool
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import in_greenlet, released_on_fork
 from velocity.py.wire.frames import CALL, ERROR, MULTIPLEX, RESULT, Message, framed
+from velocity.py.wire.handshake import is_stop_notice
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ class _MultiplexedConnection:
         self._unsent: deque[_Request] = deque()  # not sent yet
         self._sender_wakeup = Wait()
         self.awake = WakeQueue(self._sender_wakeup.end)
-        self._stop_notice = b""  # the server's reply to every request once it is shutting down
+        self._refusing = False  # the server has announced that it refuses all further requests
         self.stopping = self._draining = self.ended = False
         for work in (self._send, self._receive):
             threading.Thread(target=work, name="velocity-client", daemon=True).start()
@@ -111,7 +112,7 @@ class _MultiplexedConnection:
             self._sender_wakeup.wait(-1)
             request = [self._unsent.popleft() for _ in range(len(self._unsent))]
             for each in request:
-                each.sent = not self._stop_notice
+                each.sent = not self._refusing
             try:
                 self.connection.write(b"".join([each.frames for each in request]))
             except (OSError, VelocityError):
@@ -124,11 +125,13 @@ class _MultiplexedConnection:
             while True:
                 message = self.connection.receive()
                 if message.request == 0:
-                    self.stopping, self._stop_notice = True, message.payload
+                    self.stopping = self._refusing = True
                 request = self._in_flight.pop(message.request, None)
                 if request is not None:
-                    request.sent = message.payload != self._stop_notice
-                    request.reply = message if request.sent else None
+                    if is_stop_notice(message):  # a refusal may precede the announcement
+                        self.stopping, request.sent = True, False
+                    else:
+                        request.sent, request.reply = True, message
                     answered.append(request)
                 if not self.connection.has_next():
                     self._wake(answered)

@@ -8,7 +8,7 @@ from typing import Any
 
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.wire.errors import error_data, error_of
-from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError
+from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError, Message
 from velocity.py.wire.values import decoded, encoded
 
 _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the client's random name
@@ -20,6 +20,10 @@ HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepte
 STOPS = "the server stops: connect again, or to another"
 STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
 SHUTTING_DOWN = "the server is shutting down"
+
+
+def is_stop_notice(message: Message) -> bool:
+    return message.kind == ERROR and message.payload == STOP_NOTICE
 
 
 def hello(name: bytes, timeout: float = 0.0, token: str | None = None) -> bytes:
