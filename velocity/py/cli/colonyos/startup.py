@@ -132,7 +132,7 @@ def _open_site(
 ) -> tuple[ColonyOSAdapter, str, bool] | None:
     """Wait until the cluster is available. Returns None if the server must stop first."""
     is_reported = False
-    while not service.signals.shutdown.is_set() and not service.has_ended:
+    while not service.signals.shutdown and not service.has_ended:
         try:
             adapter = _open_adapter(service.db)
             return adapter, *establish_server_id(adapter, directory, proposed_id)
@@ -140,7 +140,7 @@ def _open_site(
             if not is_reported:
                 service.notify(f"waiting for the cluster: {error}")
             is_reported = True
-            service.signals.shutdown.wait(SIGNAL_POLL)
+            service.signals.wait_for_shutdown(SIGNAL_POLL)
     return None
 
 

@@ -85,7 +85,7 @@ class Service:
         """
         page, signals = self.page, self.signals
         checked_at = time.monotonic()
-        while not signals.shutdown.wait(SIGNAL_POLL) and not self.has_ended:
+        while not signals.wait_for_shutdown(SIGNAL_POLL) and not self.has_ended:
             if signals.reload:
                 signals.reload = False
                 reload_certificates()

@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import signal
-import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from queue import Empty, SimpleQueue
 
 
 class Signals:
     """The signals that the main thread has yet to act on."""
 
     def __init__(self) -> None:
-        self.shutdown = threading.Event()
+        self.shutdown = False
         self.reload = False
         self._exits = False
+        # Not an Event: `set` deadlocks if the handler interrupts `wait`, which holds the same lock.
+        self._wakeups: SimpleQueue[int] = SimpleQueue()
+
+    def wait_for_shutdown(self, timeout: float) -> bool:
+        """Return whether a shutdown signal has arrived, or arrives within `timeout` seconds."""
+        if not self.shutdown:
+            with suppress(Empty):
+                self._wakeups.get(timeout=timeout)
+        return self.shutdown
 
     @contextmanager
     def exiting(self) -> Iterator[None]:
@@ -30,7 +39,8 @@ class Signals:
             self.reload = True
         else:
             signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
-            self.shutdown.set()
+            self.shutdown = True
+            self._wakeups.put(number)
             if self._exits:
                 raise SystemExit(0)
 
