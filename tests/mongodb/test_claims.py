@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 import velocity
-from support.mongodb import TIMEOUT, new_database
+from support.mongodb import TIMEOUT, new_database, new_servers
 from support.processes.programs import Program
 from support.threads import run_threads
 
@@ -96,3 +96,32 @@ def test_keys_that_mongodb_sorts_differently_are_claimed_in_our_order(jobs):
             left, update = {"round": {"$ne": round}}, {"$set": {"round": round}}
             claimed = [jobs.find_one_and_update(left, update, sort).id for _ in keys]
             assert claimed == [each.id for each in expected.find(sort=sort)]
+
+
+@pytest.fixture(scope="module")
+def yielding_db():
+    """A database on a server that lets other writes run after each step of a query."""
+    parameters = "internalQueryExecYieldIterations=1", "internalQueryExecYieldPeriodMS=0"
+    with new_servers(*parameters) as servers:
+        [port] = servers.replica_set("rs")
+        with velocity.connect(f"mongodb://127.0.0.1:{port}/test", timeout=TIMEOUT) as db:
+            yield db
+
+
+@pytest.mark.parametrize(
+    "waiting",
+    [{"state": "waiting"}, {"state": {"$eq": "waiting"}}, {"$and": [{"state": "waiting"}]}],
+    ids=["equality", "operator", "nested"],
+)
+def test_a_partial_index_does_not_let_two_threads_claim_one_job(yielding_db, waiting):
+    jobs = yielding_db.create_collection("jobs", shard=False, if_not_exists=True)
+    jobs.clear()
+    jobs.create_index(["pool", "rank"], where={"state": "waiting"})
+    jobs.put_many((f"j{n}", {"state": "waiting", "pool": n % 2, "rank": n}) for n in range(JOBS))
+    filter, update = waiting | {"pool": {"$in": [0, 1, 2]}}, {"$set": {"state": "done"}}
+
+    def work(_):
+        claims = iter(lambda: jobs.find_one_and_update(filter, update, "rank"), None)
+        return [job["rank"] for job in claims]
+
+    assert sorted(sum(run_threads(work, 6), [])) == list(range(JOBS))

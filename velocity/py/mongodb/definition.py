@@ -85,6 +85,12 @@ class Definition:
         unique = (index for index in reversed(self.indexes) if index.unique)
         return {self.key_tokens[identity(index)]: index for index in unique}
 
+    @cached_property
+    def partial_paths(self) -> set[str]:
+        """The stored paths that the filters of the collection's MongoDB indexes use."""
+        stored = filter(None, map(stored_index, self.indexes))
+        return {path for index in stored for path in index.partial}
+
     def is_pending(self, index: IndexDefinition) -> bool:
         """Whether only pending definitions have this unique index."""
         return not _has_unique(self.unpacked, index)
@@ -131,12 +137,13 @@ def stored_index(index: IndexDefinition) -> StoredIndex | None:
     partial = {
         encode_path(path): values[0] if len(values) == 1 else {"$in": values}
         for path, condition in sorted((index.where or {}).items())
-        if not path.startswith("$") and not has_position(path) and (values := _allowed(condition))
+        if not path.startswith("$") and not has_position(path)
+        if (values := allowed_values(condition))
     }
     return StoredIndex(keys, partial) if keys else None
 
 
-def _allowed(condition: Any) -> list[Any]:
+def allowed_values(condition: Any) -> list[Any]:
     """Return the values of a simple equality or `$in`, or none for any other condition.
 
     They are normalized, because MongoDB rejects a second index with an equivalent filter.

@@ -10,14 +10,8 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.errors import (
-    ConflictError,
-    NotFoundError,
-    PermissionDeniedError,
-    QueryError,
-    SchemaError,
-)
-from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED, WAITING
+from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryError, SchemaError
+from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
@@ -189,8 +183,6 @@ def _assign(
     if data.unwritten is None:
         step.update("executors", executor.id, {"lastheardfromtime": moment})
     process = found[0]
-    if process["state"] != WAITING:  # the commit checks only that it is unchanged since this read
-        raise ConflictError(f"process {process.id!r} was assigned while the queue was read")
     taken = claimed(executor["executorid"], moment, data.sequence.next())
     input = parents_output(step, process)
     if input.get("in") and process["processgraphid"]:
