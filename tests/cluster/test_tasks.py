@@ -24,16 +24,15 @@ TASKS = 100
 
 @contextlib.asynccontextmanager
 async def opened(cluster, client):
-    """Yield the database that the tasks use, and the node n1."""
+    """Yield the database that the tasks use, and that of the node n1."""
     config = cluster.config("n1")
     async with contextlib.AsyncExitStack() as stack:
-        db = await stack.enter_async_context(
+        db = own = await stack.enter_async_context(
             aio.open(config.data_dir, cluster=config.cluster, **cluster.settings)
         )
-        node = db._sync._backend.node
         if client:
             db = await stack.enter_async_context(aio.connect(config.cluster.listen, timeout=60))
-        yield db, node
+        yield db, own
 
 
 @pytest.mark.parametrize("client", [False, True], ids=["embedded", "client"])
@@ -53,11 +52,13 @@ def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
         assert await jobs.get(id, work) is work
 
     async def main():
-        async with opened(Cluster(tmp_path, 1, timeout=60), client) as (db, node):
+        async with opened(Cluster(tmp_path, 1, timeout=60), client) as (db, own):
+            node = own._sync._backend.node
             jobs = await db.create_collection("jobs", consistency="strong")
             await jobs.put("a", {})
             with blocked_syncs("/journal/") as waits:
-                first = asyncio.create_task(db.put("jobs", "a", {}))
+                # Not through the client: its connection's thread could be the one that syncs.
+                first = asyncio.create_task(own.put("jobs", "a", {}))
                 await asyncio.to_thread(waits.wait)
                 given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
                 await asyncio.to_thread(eventually, lambda: len(node.writes.calls()) > TASKS)
