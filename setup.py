@@ -217,7 +217,7 @@ class BuildExtensions(build_ext):
 
 def cythonize(source):
     """Translate a Cython file to C in a new process, since Cython is not thread-safe."""
-    generated = Path("build", "cython", source).with_suffix(".c")
+    generated = Path("build", "generated", source).with_suffix(".c")
     generated.parent.mkdir(parents=True, exist_ok=True)
     directives = ",".join(f"{name}={value}" for name, value in DIRECTIVES.items())
     command = [sys.executable, "-m", "cython", "-I.", "-X", directives, source, "-o", generated]
