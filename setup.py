@@ -42,6 +42,7 @@ LAYERS = (
     "index",
     "write",
     "query",
+    "queue",
     "ddl",
     "backup",
     "replay",

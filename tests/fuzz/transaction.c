@@ -28,7 +28,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (r.call == TRANSACTION_VALIDATE) check_write(&r.operation.write, data, size);
     if (r.call != TRANSACTION_COMMIT) return 0;
     while (r.operations.left && transaction_operation_read(&r.operations, &r.operation)) {
-        CHECK(r.operation.name > data && r.operation.name + r.operation.name_size < data + size);
+        CHECK(r.operation.collection.name.at > data &&
+              r.operation.collection.name.end < data + size);
         check_write(&r.operation.write, data, size);
     }
     return 0;

@@ -989,6 +989,8 @@ class Request:
         """Mark the request as being executed by this thread."""
     def suspend(self) -> None:
         """Stop attributing this thread's writes to the request, which another thread answers."""
+    def park(self) -> None:
+        """Leave a wait for the jobs of a queue to the core, which sends the reply."""
     def finish(self) -> None:
         """Send the reply of a slow query, which the core has executed."""
     def restrict(self, reads: bool, writes: bool) -> None: ...
@@ -1061,3 +1063,57 @@ class Evaluator:
         replaced: frozenset[str],
         edits: list[tuple[int, Any, int]],
     ) -> tuple[int, list[dict[str, Any]] | None]: ...
+
+def is_queue_call(payload: bytes) -> bool:
+    """Return whether the payload of a CALL is that of a queue, and suits a mailbox."""
+
+def collection_time(c: CollectionBase) -> int:
+    """Return the time of a collection's engine, in ns since 1970."""
+
+def queue_call(c: CollectionBase, payload: bytes) -> bytes | None:
+    """Execute a CALL on a queue. Return the payload of its RESULT, or None if it is declined."""
+
+@final
+class JobWaiter:
+    """One thread's waits for the jobs of a queue."""
+
+    def __new__(cls, collection: CollectionBase) -> JobWaiter: ...
+    def wait(self, payload: bytes) -> int:
+        """Execute the CALL of a wait, and return its outcome. A signal may end it early."""
+    def interrupt(self) -> None:
+        """End the current wait and all later ones. Thread-safe."""
+
+@final
+class Renewer:
+    """Renews the leases of one queue, in the thread that calls `run`."""
+
+    def run(
+        self, collection: CollectionBase | None = None, fd: int = -1, head: bytes = b""
+    ) -> tuple[str, int, int] | None:
+        """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
+        begin with `head`.
+
+        Return None once the renewer is stopped. Otherwise return the id, token and length of a
+        lease that the caller must renew, followed by `finish`. The socket is then unusable.
+        """
+    def finish(self, held: bool | None) -> None:
+        """Report whether the lease was still held, or None to retry soon."""
+    def wait_running(self) -> None:
+        """Wait until a thread is in `run`, where it needs the GIL no longer."""
+    def stop(self) -> None: ...
+
+@final
+class Lease:
+    """A lease of `length` ns that was granted at or after `granted`, a time of steady_clock.
+
+    `renewer` renews it until this object is freed or stopped. It may be None.
+    """
+
+    def __new__(
+        cls, renewer: Renewer | None, id: str, token: int, length: int, granted: float
+    ) -> Lease: ...
+    def stop(self) -> None:
+        """Stop renewing it."""
+    @property
+    def expired(self) -> bool:
+        """Whether a renewal was refused, or none has succeeded within the lease's length."""

@@ -8,6 +8,7 @@
 #define VEL_COLLECTION_H
 
 #include "base/base.h"
+#include "db/waiters.h"
 #include "heap/btree.h"
 #include "heap/table.h"
 #include "value/names.h"
@@ -63,6 +64,7 @@ typedef struct vel_collection {
     uint64_t changed_mask;
     /* change_count before and after the latest consecutive removals by expiry or eviction. */
     uint64_t automatic_begin, automatic_end;
+    vel_waiters waiters;      /* for the jobs of a queue; commit_lock */
     /* Used only by the thread that applies a replicated log (write/replica.h). */
     bool tracked;             /* `checksum` is maintained */
     uint64_t checksum;

@@ -135,6 +135,8 @@ struct vel_engine {
     pthread_mutex_t watch_lock;
     pthread_cond_t watch_wake;
 
+    vel_job_timer job_timer;  /* commit_lock */
+
     /* Statistics and health; atomics or commit_lock. */
     vel_counter cache_hits, cache_misses;
     uint64_t compaction_count, compaction_reclaimed;

@@ -349,6 +349,7 @@ void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
     atomic_set_release(&c->dropped, 1);
     catalog_remove(e, c);
+    waiters_wake_all(e, c);
     atomic_set_relaxed(&e->keyspaces.stale, true);
 }
 

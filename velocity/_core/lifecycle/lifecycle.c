@@ -18,6 +18,7 @@
 #include "lifecycle/recovery.h"
 #include "log/lock.h"
 #include "query/column_cache.h"
+#include "queue/timer.h"
 
 #include <unistd.h>
 
@@ -226,6 +227,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
         return VEL_E_CLOSED;
     }
     changes_wake(e);
+    job_timer_stop(e);
     background_stop(e);
     pthread_mutex_lock(&e->commit_lock);
     atomic_set_seq(&e->closed, 1);

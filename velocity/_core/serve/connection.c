@@ -32,6 +32,7 @@ void connection_end(vel_server *s, vel_connection *c) {
     atomic_set_release(&c->fd, -1);
     fork_unlock();
     if (c->mail) mail_end(c->mail);
+    parked_end(s, c);
     if (c->stage != STAGE_NEW) {
         vel_job *job = job_new(0, FRAME_ENDED, NULL, 0);
         if (job) {
@@ -114,13 +115,15 @@ static bool send_out(vel_connection *c) {
 
 /* --- requests --------------------------------------------------------------------------------- */
 
+/* Put a job in a queue, or park it if that is NULL. */
 static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
     job->slot = (uint32_t)(c - s->slots);
     job->generation = c->generation;
     job->checked = c->checked;
     s->held += job->held;
     c->open++;
-    job_queue_put(queue, job);
+    if (queue) job_queue_put(queue, job);
+    else parked_begin(s, c, job);
 }
 
 static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
@@ -203,6 +206,8 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
         end_reply(s, c, m, at, timing);
     } else if (status == VEL_BUSY) {
         enqueue(s, c, &s->slow, m);
+    } else if (status == VEL_END) {
+        enqueue(s, c, NULL, m);
     } else if (status == VEL_E_INVALID) {
         refuse(s, c, REFUSE_WRONG, m->request, result.why);
     } else if (result.applied) {
@@ -343,6 +348,11 @@ void connection_serve(vel_server *s, vel_connection *c, uint32_t what) {
 }
 
 void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
+    if (job->waits) {
+        parked_begin(s, c, job);
+        return;
+    }
+    if (job == c->parked) parked_end(s, c);
     if (!job->mail) c->open--;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
@@ -362,6 +372,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
 void connection_stop(vel_server *s, vel_connection *c) {
     const vel_buffer *notice = &s->refusals[REFUSE_STOPPING];
     if (c->mail) mail_end(c->mail);
+    parked_end(s, c);
     if (c->open || c->out.size || c->in.size || (c->mail && !mail_has_ended(c->mail))) return;
     if (!frame_put(&c->out, 0, FRAME_ERROR, notice->data, notice->size)) (void)send_out(c);
     connection_end(s, c);

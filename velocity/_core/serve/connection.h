@@ -6,6 +6,7 @@
 #define VEL_CONNECTION_H
 
 #include "serve/poller.h"
+#include "serve/queue_handler.h"
 #include "serve/server.h"
 #include "serve/transaction.h"
 
@@ -38,6 +39,7 @@ typedef struct {
     vel_buffer out;
     size_t sent;           /* bytes of `out` already sent */
     int64_t since;         /* monotonic ns: its last progress */
+    vel_job *parked;       /* its wait for jobs, until the reply is sent; NULL: none */
     vel_mail *mail;        /* its mailbox, or that of the slot's previous connection; NULL: none */
 } vel_connection;
 
@@ -80,7 +82,7 @@ VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
     return checked & (kind == FRAME_READ || kind == FRAME_CALL ? CHECK_READS : CHECK_WRITES);
 }
 
-/* Pass a request to handle_request, handle_transaction or handle_query. */
+/* Pass a request to handle_request, handle_transaction, handle_queue or handle_query. */
 VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t checked,
                                     bool nonblock, vel_buffer *out, handler_result *result,
                                     query_timing *timing, vel_error *error) {
@@ -93,6 +95,12 @@ VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t
         result->applied = false;
         if (request.call == TRANSACTION_COMMIT && checked & CHECK_WRITES) return VEL_MISMATCH;
         return handle_transaction(s->handler, &request, nonblock, out, result, error);
+    }
+    queue_request call;
+    if (queue_request_read(m->payload, m->size, &call)) {
+        result->applied = false;
+        if (queue_request_writes(&call) && checked & CHECK_WRITES) return VEL_MISMATCH;
+        return handle_queue(s->handler, &call, nonblock, out, result, error);
     }
     int flags = (nonblock ? QUERY_NONBLOCK : 0) | (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
     return handle_query(s->statements, m->payload, m->size, flags, out, result, timing);
@@ -126,6 +134,12 @@ vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_
 /* Complete a job that has been executed and synced: set the kind of its reply, and count it.
  * Returns the queue to put it in. Any thread. */
 vel_job_queue *job_complete(vel_server *s, vel_job *job);
+
+/* parked.c: waits for the jobs of a queue, which use no thread. A connection has at most one. */
+/* Park a wait. Its job arrives in the `done` queue when it ends. */
+void parked_begin(vel_server *s, vel_connection *c, vel_job *job);
+/* End the connection's wait, if it has one. No other thread uses its job afterwards. */
+void parked_end(vel_server *s, vel_connection *c);
 
 /* mail.c: mailboxes, one for each connection that requests one. */
 void mail_open(vel_server *s, vel_connection *c, uint32_t request);

@@ -12,6 +12,7 @@
 
 #include "db/engine.h"
 #include "serve/fast_path.h"
+#include "serve/message.h"
 
 /* The largest request that is handled with `nonblock`. */
 #define NONBLOCK_ITEMS 256u
@@ -38,6 +39,10 @@ void handler_close(vel_handler *a);
  * does not exist or was dropped; VEL_E_NOMEM. */
 vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out);
 void handler_leave(vel_handler *a);
+/* Whether a call's collection is this one, and Python has installed its schema. */
+VEL_INLINE bool handler_may_use(const vel_collection *c, named_collection named) {
+    return equals(named.name, c->name) && atomic_get_acquire(&c->ready);
+}
 
 /* The results of a request, besides its reply. */
 typedef struct {

@@ -19,6 +19,9 @@ typedef struct vel_job {
     uint64_t seq;          /* the sequence number that must be durable */
     query_timing timing;   /* of a call that the core has executed */
     int64_t slow_ns;       /* its duration if Python must log it as a slow query, else 0 */
+    bool waits;            /* it is a wait for jobs, which Python has authorized (parked.c) */
+    vel_waiter waiter;     /* while it is parked */
+    struct vel_server *server;  /* likewise */
     size_t held;           /* bytes of the request, as counted in the server's `held` */
     vel_buffer payload;
     vel_buffer reply;

@@ -83,6 +83,7 @@ static void take_done(vel_server *s) {
         next = job->next;
         vel_connection *c = &s->slots[job->slot];
         s->held -= job->held;
+        job->held = 0;  /* a job that is parked comes here again */
         if (job->mail) mail_replied(job->mail);
         if (c->fd >= 0 && c->generation == job->generation) connection_reply(s, c, job);
         else job_free(job);

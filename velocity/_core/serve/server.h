@@ -16,8 +16,8 @@
  * The server stops reading from a connection that has too many outstanding requests or does not
  * read its replies. It closes a connection that sends malformed data or stalls within a message.
  *
- * Threads: any thread may call server_take, server_reply, server_done and server_stop. One thread
- * calls the others.
+ * Threads: any thread may call server_take, server_reply, server_done, server_park and server_stop.
+ * One thread calls the others.
  */
 #ifndef VEL_SERVER_H
 #define VEL_SERVER_H
@@ -64,6 +64,8 @@ bool server_has_stopped(vel_server *s);
 void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
 /* Return a job that has its reply to the server thread, which takes ownership of it. */
 void server_done(vel_server *s, vel_job *job);
+/* Return a wait for jobs (queue_request.h) to the server thread, which answers it when it ends. */
+void server_park(vel_server *s, vel_job *job);
 /* Like server_reply, for a request whose execution failed: reports that its outcome is unknown. */
 void server_abandon(vel_server *s, vel_job *job);
 

@@ -25,14 +25,11 @@ typedef struct {
 } request_state;
 
 static vel_status enter_collection(request_state *q, const transaction_operation *op) {
-    if (!q->collection || q->collection->id != op->number) {
-        if (handler_enter(q->a, op->number, &q->collection)) return DECLINED;
+    if (!q->collection || q->collection->id != op->collection.number) {
+        if (handler_enter(q->a, op->collection.number, &q->collection)) return DECLINED;
         q->entered++;
     }
-    const vel_collection *c = q->collection;
-    bool named = strlen(c->name) == op->name_size && !memcmp(c->name, op->name, op->name_size);
-    /* Python installs the schema when it first looks the collection up. */
-    return named && atomic_get_acquire(&c->ready) ? VEL_OK : DECLINED;
+    return handler_may_use(q->collection, op->collection) ? VEL_OK : DECLINED;
 }
 
 /* Append the body of a put to q->bodies, and replace w->body_size with its size. */
@@ -103,7 +100,7 @@ static vel_status validate(request_state *q, vel_write *w) {
     return valid ? VEL_OK : DECLINED;
 }
 
-static vel_status read_writes(request_state *q, transaction_list operations, vel_write *writes,
+static vel_status read_writes(request_state *q, message_list operations, vel_write *writes,
                               int64_t now) {
     vel_engine *e = q->a->engine;
     vel_write *w = writes;
@@ -124,7 +121,7 @@ static vel_status read_writes(request_state *q, transaction_list operations, vel
     return VEL_OK;
 }
 
-static vel_status apply(request_state *q, transaction_list operations, vel_write *writes,
+static vel_status apply(request_state *q, message_list operations, vel_write *writes,
                         handler_result *result) {
     vel_engine *e = q->a->engine;
     vel_calls *calls = atomic_get_acquire(&e->calls);
@@ -144,7 +141,7 @@ static vel_status apply(request_state *q, transaction_list operations, vel_write
     return VEL_OK;
 }
 
-static vel_status commit(request_state *q, transaction_list operations, handler_result *result) {
+static vel_status commit(request_state *q, message_list operations, handler_result *result) {
     vel_write stack[STACK_WRITES], *writes = stack;
     if (q->nonblock && operations.left > NONBLOCK_ITEMS) return VEL_BUSY;
     if (operations.left > STACK_WRITES && !(writes = malloc(operations.left * sizeof *writes)))

@@ -1,75 +1,8 @@
 /* transaction_request.c: see transaction_request.h. */
 #include "serve/transaction_request.h"
 
-#include "value/record.h"
-
 #define TTL_MAX (100 * 365.25 * 86400.0)  /* seconds, as in the bindings */
 #define OPERATION_SIZE_MIN 8u             /* bytes: no operation is shorter */
-
-/* One encoded value, as delimited by value_skip, or the bytes of a string. */
-typedef struct { const uint8_t *at, *end; } span;
-
-static size_t size_of(span s) { return (size_t)(s.end - s.at); }
-
-static bool equals(span s, const char *text) {
-    return size_of(s) == strlen(text) && !memcmp(s.at, text, size_of(s));
-}
-
-static bool read_text(span value, span *out) {
-    uint8_t tag = *value.at;
-    bool short_ascii = tag >= TAG_SHORT && tag < TAG_FIXINT;
-    if (!short_ascii && (tag < TAG_ASCII8 || tag > TAG_UTF8_32)) return false;
-    size_t head = short_ascii ? 1 : tag == TAG_ASCII8 || tag == TAG_UTF8_8 ? 2 : 5;
-    *out = (span){value.at + head, value.end};
-    return (tag == TAG_UTF8_8 || tag == TAG_UTF8_32 ? utf8_valid : ascii_valid)(out->at,
-                                                                                size_of(*out));
-}
-
-static bool read_int(span value, int64_t *out) {
-    uint8_t tag = *value.at;
-    if (tag >= TAG_FIXINT) *out = (int64_t)tag - FIXINT_ZERO;
-    else if (tag == TAG_I8) *out = (int8_t)value.at[1];
-    else if (tag == TAG_I16) *out = load_i16(value.at + 1);
-    else if (tag == TAG_I32) *out = load_i32(value.at + 1);
-    else if (tag == TAG_I64) *out = load_i64(value.at + 1);
-    else return false;
-    return true;
-}
-
-static bool read_list(span value, transaction_list *out) {
-    if (*value.at != TAG_LIST8 && *value.at != TAG_LIST32) return false;
-    out->end = value.end;
-    out->at = varint_read(value.at + (*value.at == TAG_LIST8 ? 2 : 5), value.end, &out->left);
-    return out->at && (out->left || out->at == out->end);
-}
-
-static bool read_element(transaction_list *list, span *out) {
-    *out = (span){list->at, value_skip(list->at, list->end)};
-    if (!out->end) return false;
-    list->at = out->end;
-    return --list->left || list->at == list->end;
-}
-
-/* Read a list that has exactly `count` elements. */
-static bool read_elements(span value, span *out, uint32_t count) {
-    transaction_list list;
-    if (!read_list(value, &list) || list.left != count) return false;
-    while (list.left)
-        if (!read_element(&list, out++)) return false;
-    return true;
-}
-
-static bool read_collection(span value, transaction_operation *out) {
-    span parts[2], name;
-    int64_t number;
-    if (!read_elements(value, parts, 2) || !read_text(parts[0], &name) ||
-        !read_int(parts[1], &number) || number < 0 || number > UINT32_MAX)
-        return false;
-    out->name = name.at;
-    out->name_size = (uint32_t)size_of(name);
-    out->number = (uint32_t)number;
-    return true;
-}
 
 static bool read_kind(span value, vel_write *w) {
     static const struct { const char *name; uint8_t kind, require, flags; } kinds[] = {
@@ -110,7 +43,7 @@ static bool read_write(span kind, const span *parts, vel_write *w) {
     if (w->kind == WRITE_UNCHANGED) {
         if (*parts[0].at != TAG_NULL) return false;
     } else {
-        if (!read_text(parts[0], &id) || !size_of(id) || size_of(id) > ID_SIZE_MAX) return false;
+        if (!read_id(parts[0], &id)) return false;
         w->id = id.at;
         w->id_size = (uint32_t)size_of(id);
     }
@@ -120,26 +53,17 @@ static bool read_write(span kind, const span *parts, vel_write *w) {
     return read_ttl(parts[2], &w->expiry);
 }
 
-bool transaction_operation_read(transaction_list *operations, transaction_operation *out) {
+bool transaction_operation_read(message_list *operations, transaction_operation *out) {
     span value, parts[6];
     vel_write *w = &out->write;
     if (!read_element(operations, &value) || !read_elements(value, parts, 6) ||
-        !read_collection(parts[1], out) || !read_write(parts[0], parts + 2, w))
+        !read_collection(parts[1], &out->collection) || !read_write(parts[0], parts + 2, w))
         return false;
     if (w->kind != WRITE_UNCHANGED) {
         if (*parts[5].at == TAG_NULL) return true;
         w->flags |= WRITE_IF_STAMP;
     }
     return read_int(parts[5], &w->expected_stamp);
-}
-
-/* Read the next field of a message, which must have this name. */
-static bool read_field(vel_fields *it, const char *name, span *value) {
-    vel_field f;
-    if (fields_next(it, &f) || f.number || !equals((span){f.name, f.name + f.name_size}, name))
-        return false;
-    *value = (span){f.value, f.next};
-    return it->left || it->at == it->end;
 }
 
 bool transaction_request_read(const uint8_t *data, size_t size, transaction_request *out) {
@@ -152,7 +76,8 @@ bool transaction_request_read(const uint8_t *data, size_t size, transaction_requ
     if (!commits && !counts && !equals(method, "_fitted")) return false;
     out->size = size;
     if (!commits &&
-        !(read_field(&it, "collection", &value) && read_collection(value, &out->operation)))
+        !(read_field(&it, "collection", &value) &&
+          read_collection(value, &out->operation.collection)))
         return false;
     out->returns_unmet = commits && it.left == 2;
     if (out->returns_unmet && !(read_field(&it, "unmet", &value) && *value.at == TAG_TRUE))

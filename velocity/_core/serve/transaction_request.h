@@ -10,19 +10,13 @@
 #define VEL_TRANSACTION_REQUEST_H
 
 #include "db/write.h"
+#include "serve/message.h"
 
 typedef enum { TRANSACTION_COMMIT, TRANSACTION_VALIDATE, TRANSACTION_COUNT } transaction_call;
 
-/* The elements of a list that have not been read yet. */
-typedef struct {
-    const uint8_t *at, *end;
-    uint32_t left;
-} transaction_list;
-
 /* A condition or a write. All pointers are into the payload. */
 typedef struct {
-    const uint8_t *name;     /* of the collection */
-    uint32_t name_size, number;
+    named_collection collection;
     /* Lacks `collection` and `hash`. `expiry` is a time to live in ns. `body` is the unvalidated
      * value of the fields, with inline names (value/value_inline.h); NULL unless it is a put. */
     vel_write write;
@@ -32,13 +26,13 @@ typedef struct {
     transaction_call call;
     size_t size;                      /* of the payload */
     bool returns_unmet;               /* an unmet condition of the commit is a result */
-    transaction_list operations;      /* TRANSACTION_COMMIT: at least one */
+    message_list operations;          /* TRANSACTION_COMMIT: at least one */
     transaction_operation operation;  /* otherwise; TRANSACTION_COUNT sets only its collection */
 } transaction_request;
 
 /* Both return false to decline. */
 bool transaction_request_read(const uint8_t *data, size_t size, transaction_request *out);
 /* Read the next operation of a commit. Requires: operations->left is not 0. */
-bool transaction_operation_read(transaction_list *operations, transaction_operation *out);
+bool transaction_operation_read(message_list *operations, transaction_operation *out);
 
 #endif

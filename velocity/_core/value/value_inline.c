@@ -146,3 +146,8 @@ bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, ve
     copy c = {.names = names, .out = out, .to_inline = true};
     return add_container(&c, false, body, body + size, 0);
 }
+
+bool value_to_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                     vel_buffer *out) {
+    return add_value(&(copy){.names = names, .out = out, .to_inline = true}, value, end, 0);
+}

@@ -28,5 +28,8 @@ bool value_from_inline(const uint8_t *value, const uint8_t *end, const vel_names
 /* Convert a body to an object of a message, and append it. Returns false if a field could be
  * mistaken for a marker, or if out of memory. */
 bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out);
+/* Like body_to_inline, for one value of a body. */
+bool value_to_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
+                     vel_buffer *out);
 
 #endif

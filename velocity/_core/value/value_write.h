@@ -1,4 +1,4 @@
-/* value_write.h: writes ints and characters in their shortest encodings. Thread-safe: no state. */
+/* value_write.h: writes ints and text in their shortest encodings. Thread-safe: no state. */
 #ifndef VEL_VALUE_WRITE_H
 #define VEL_VALUE_WRITE_H
 
@@ -28,6 +28,25 @@ VEL_INLINE uint8_t *int_write(uint8_t *p, int64_t v) {
     *p = TAG_I64;
     store_i64(p + 1, v);
     return p + 9;
+}
+
+#define TEXT_HEAD_MAX 5u  /* bytes before the characters of a string */
+
+/* Write a string of valid UTF-8 with its tag. Returns the byte after it. */
+VEL_INLINE uint8_t *text_write(uint8_t *p, const uint8_t *text, uint32_t size) {
+    bool ascii = ascii_valid(text, size);
+    if (ascii && size <= SHORT_SIZE_MAX) {
+        *p++ = (uint8_t)(TAG_SHORT + size);
+    } else if (size <= UINT8_MAX) {
+        *p++ = ascii ? TAG_ASCII8 : TAG_UTF8_8;
+        *p++ = (uint8_t)size;
+    } else {
+        *p = ascii ? TAG_ASCII32 : TAG_UTF8_32;
+        store_u32(p + 1, size);
+        p += TEXT_HEAD_MAX;
+    }
+    memcpy(p, text, size);
+    return p + size;
 }
 
 /* Write a character (no surrogate) as UTF-8: up to 4 bytes. Returns the byte after it. */

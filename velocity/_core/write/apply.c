@@ -320,6 +320,16 @@ static void fill_ring(const batch *b, size_t count) {
     }
 }
 
+/* Wake the consumers of the jobs that the batch has written. A queue always has indexes. */
+static void notify_waiters(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                           size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        const write_plan *p = &plans[i];
+        if (writes[i].collection->waiters.first && p->writes && !p->deletes)
+            waiters_notify(e, writes[i].collection, p->record.body, p->record.body_size);
+    }
+}
+
 VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan *plans,
                                    size_t count, int64_t now, int flags, vel_outcome *outcome,
                                    vel_error *error) {
@@ -350,6 +360,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
         outcome->seq = frame ? e->log.seq : 0;
         if (!frame) atomic_set_release(&e->log.seq, e->log.seq + 1);
         if (vel_unlikely(e->ring.data)) fill_ring(&b, count);
+        if (vel_unlikely(b.indexed)) notify_waiters(e, writes, plans, count);
         e->write_count += b.op_count;
         if (e->options.bounded && frame) cache_evict(e, 0);
     }

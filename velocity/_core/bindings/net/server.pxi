@@ -47,6 +47,7 @@ cdef extern from "serve/server.h" nogil:
     bint server_has_stopped(vel_server *s)
     void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
     void server_done(vel_server *s, vel_job *job)
+    void server_park(vel_server *s, vel_job *job)
     void server_abandon(vel_server *s, vel_job *job)
     void server_count(vel_server *s, server_counts *out)
     void server_stop(vel_server *s)
@@ -168,6 +169,14 @@ cdef class Request:
     def suspend(self):
         """Stop attributing this thread's writes to the request, which another thread answers."""
         mark_leave()
+
+    def park(self):
+        """Leave a wait for the jobs of a queue to the core, which sends the reply."""
+        cdef vel_job *job = self.job
+        if job == NULL:
+            raise ValueError("the request has already been answered")
+        self.job = NULL
+        server_park(self._server.s, job)
 
     cpdef finish(self):
         """Send the reply of a slow query. Idempotent."""

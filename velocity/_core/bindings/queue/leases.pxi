@@ -1,0 +1,128 @@
+# Leases and their renewal (serve/renewal.h). Included by engine.pyx, after jobs.pxi.
+#
+# A forked child leaves the inherited state untouched: it has no thread that renews, and the lock
+# may be held.
+
+cdef extern from "serve/renewal.h" nogil:
+    ctypedef struct vel_lease:
+        const uint8_t *id
+        uint32_t id_size
+        int64_t token, length, valid_until
+    ctypedef struct lease_copy:
+        uint8_t *id
+        uint32_t id_size
+        int64_t token, length
+    ctypedef struct vel_renewer:
+        lease_copy copy
+    ctypedef struct renewal_target:
+        vel_engine *e
+        vel_collection *c
+        int fd
+        uint32_t request
+        const uint8_t *head
+        size_t head_size
+    ctypedef enum renewal_outcome:
+        RENEWAL_DONE, RENEWAL_LOST, RENEWAL_FAILED
+    int64_t clock_steady_ns()
+    int64_t time_get "atomic_get_relaxed"(int64_t *at)
+    void renewer_open(vel_renewer *r)
+    void renewer_close(vel_renewer *r)
+    vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted)
+    void renewer_remove(vel_renewer *r, vel_lease *lease)
+    bint renewer_run(vel_renewer *r, renewal_target *target)
+    void renewer_finish(vel_renewer *r, renewal_outcome outcome)
+    void renewer_wait_running(vel_renewer *r)
+    void renewer_stop(vel_renewer *r)
+
+
+@cython.final
+@cython.no_gc
+cdef class Renewer:
+    """Renews the leases of one queue, in the thread that calls `run`."""
+
+    cdef vel_renewer r
+    cdef uint64_t generation
+
+    def __cinit__(self):
+        self.generation = fork_generation
+        renewer_open(&self.r)
+
+    def __dealloc__(self):
+        if self.generation == fork_generation:
+            renewer_close(&self.r)
+
+    def run(self, CollectionBase collection=None, int fd=-1, bytes head not None=b""):
+        """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
+        begin with `head`.
+
+        Return None once the renewer is stopped. Otherwise return the id, token and length of a
+        lease that the caller must renew, followed by `finish`. The socket is then unusable.
+        """
+        cdef renewal_target target
+        cdef bint failed
+        memset(&target, 0, sizeof(target))
+        if collection is not None:
+            target.e, target.c = collection.e, collection.c
+        target.fd, target.head, target.head_size = fd, head, len(head)
+        target.request = 1 << 31  # far from the ids that the connection has used
+        with nogil:
+            failed = renewer_run(&self.r, &target)
+        if not failed:
+            return None
+        id = PyUnicode_DecodeUTF8(<const char *>self.r.copy.id, self.r.copy.id_size, NULL)
+        return id, self.r.copy.token, self.r.copy.length
+
+    def finish(self, held):
+        """Report whether the lease was still held, or None to retry soon."""
+        renewer_finish(
+            &self.r, RENEWAL_FAILED if held is None else RENEWAL_DONE if held else RENEWAL_LOST)
+
+    def wait_running(self):
+        """Wait until a thread is in `run`, where it needs the GIL no longer."""
+        with nogil:
+            renewer_wait_running(&self.r)
+
+    def stop(self):
+        if self.generation == fork_generation:
+            renewer_stop(&self.r)
+
+
+@cython.final
+@cython.no_gc
+cdef class Lease:
+    """A lease of `length` ns that was granted at or after `granted`, a time of steady_clock.
+
+    `renewer` renews it until this object is freed or stopped. It may be None.
+    """
+
+    cdef vel_lease lease
+    cdef Renewer renewer
+    cdef str id
+
+    def __cinit__(self, Renewer renewer, str id not None, int64_t token, int64_t length,
+                  double granted):
+        cdef Py_ssize_t size
+        cdef int64_t begun = <int64_t>(granted * 1e9)
+        self.id, self.lease.id = id, <const uint8_t *>id_bytes(id, &size)
+        self.lease.id_size, self.lease.token, self.lease.length = <uint32_t>size, token, length
+        self.lease.valid_until = begun + length
+        if renewer is not None and renewer.generation == fork_generation:
+            if renewer_add(&renewer.r, &self.lease, begun):
+                raise MemoryError
+            self.renewer = renewer
+
+    def __dealloc__(self):
+        self._stop()
+
+    cdef void _stop(self) noexcept:
+        if self.renewer is not None and self.renewer.generation == fork_generation:
+            renewer_remove(&self.renewer.r, &self.lease)
+
+    def stop(self):
+        """Stop renewing it."""
+        self._stop()
+
+    @property
+    def expired(self):
+        """Whether a renewal was refused, or none has succeeded within the lease's length."""
+        return clock_steady_ns() >= time_get(&self.lease.valid_until)

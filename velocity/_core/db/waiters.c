@@ -1,0 +1,62 @@
+/* waiters.c: see waiters.h. */
+#include "db/waiters.h"
+
+#include "db/engine.h"
+
+#define RECHECK_NS ((int64_t)100000000)  /* time for a woken consumer to claim its job */
+
+/* Lower e->job_timer.due or e->job_timer.at. */
+static void advance_timer(vel_engine *e, int64_t *time, int64_t earlier) {
+    if (earlier >= *time) return;
+    *time = earlier;
+    pthread_cond_signal(&e->job_timer.wake);
+}
+
+void waiters_add(vel_engine *e, vel_collection *c, vel_waiter *w, int64_t due) {
+    engine_requires_lock(e);
+    vel_waiters *all = &c->waiters;
+    if (!all->first) all->recheck_at = INT64_MAX;
+    w->collection = c;
+    w->before = all->last;
+    w->after = NULL;
+    *(all->last ? &all->last->after : &all->first) = w;
+    all->last = w;
+    all->due = due;
+    advance_timer(e, &e->job_timer.due, due);
+    advance_timer(e, &e->job_timer.at, w->deadline);
+}
+
+void waiters_recheck(vel_engine *e, vel_collection *c) {
+    if (!c->waiters.first || c->waiters.recheck_at != INT64_MAX) return;
+    c->waiters.recheck_at = clock_monotonic_ns() + RECHECK_NS;
+    advance_timer(e, &e->job_timer.at, c->waiters.recheck_at);
+}
+
+void waiters_wake(vel_engine *e, vel_waiter *w, wait_outcome outcome) {
+    engine_requires_lock(e);
+    vel_collection *c = w->collection;
+    if (!c) return;
+    *(w->before ? &w->before->after : &c->waiters.first) = w->after;
+    *(w->after ? &w->after->before : &c->waiters.last) = w->before;
+    w->collection = NULL;
+    w->wake(w, outcome);
+    if (outcome != WAIT_NOTHING) waiters_recheck(e, c);
+}
+
+void waiters_wake_all(vel_engine *e, vel_collection *c) {
+    while (c->waiters.first) waiters_wake(e, c->waiters.first, WAIT_READY);
+}
+
+void waiters_notify(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size) {
+    job_body job = {c->names, body, size};
+    if (job_state_is(job, "ready")) {
+        value_parts topic = job_field(job, "topic");
+        vel_waiter *w = c->waiters.first;
+        while (w && !topics_include(w->topics, topic)) w = w->after;
+        if (w) waiters_wake(e, w, WAIT_READY);
+    } else if (job_state_is(job, "delayed") || job_state_is(job, "held")) {
+        int64_t due = job_int(job, "due");
+        if (due < c->waiters.due) c->waiters.due = due;
+        advance_timer(e, &e->job_timer.due, due);
+    }
+}

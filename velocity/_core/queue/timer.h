@@ -1,0 +1,22 @@
+/* timer.h: begins and ends waits for jobs (db/waiters.h), and runs the engine's job timer.
+ *
+ * The timer is one thread, which starts with the first waiter. It sleeps until the next due time or
+ * deadline of a queue that has waiters, and then makes the due jobs ready. Only the replicated log
+ * may write to a replica, so there it wakes one waiter to do that.
+ *
+ * Threads: any, without the GIL. The functions take commit_lock.
+ */
+#ifndef VEL_QUEUE_TIMER_H
+#define VEL_QUEUE_TIMER_H
+
+#include "db/engine.h"
+
+/* Wait for a job. The waiter's `topics`, `deadline` and `wake` must be set. Unless the outcome is
+ * known, or the deadline has passed, it is woken after this returns. May read an index page. */
+void job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w);
+/* Wake a waiter with WAIT_NOTHING, unless it has been woken. Either way `wake` has returned. */
+void job_wait_end(vel_engine *e, vel_waiter *w);
+/* Wake all waiters and stop the timer, when the engine closes. */
+void job_timer_stop(vel_engine *e);
+
+#endif

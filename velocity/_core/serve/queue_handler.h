@@ -1,0 +1,26 @@
+/* queue_handler.h: executes the calls on a job queue without the GIL, for clients and for this
+ * process.
+ *
+ * Threads: as in handler.h.
+ */
+#ifndef VEL_QUEUE_HANDLER_H
+#define VEL_QUEUE_HANDLER_H
+
+#include "serve/handler.h"
+#include "serve/queue_request.h"
+
+/* The payload of a FRAME_RESULT, up to its value. */
+#define RESULT_HEAD "\1\0\5value"
+#define RESULT_HEAD_SIZE (sizeof RESULT_HEAD - 1)
+
+/* Execute a call and append the payload of its FRAME_RESULT to *out. Returns VEL_OK; VEL_BUSY as
+ * the queue's mode specifies; VEL_END for a wait, which the caller begins (queue/timer.h);
+ * VEL_MISMATCH if Python must execute it. Unless it returns VEL_OK, *out is unchanged, and the call
+ * has had no effect unless *applied is set. Requires: engine_enter. */
+vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer *out,
+                         bool *applied);
+/* queue_execute for a client that may make this call. */
+vel_status handle_queue(vel_handler *a, const queue_request *request, bool nonblock,
+                        vel_buffer *out, handler_result *result, vel_error *error);
+
+#endif

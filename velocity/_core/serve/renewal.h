@@ -1,0 +1,71 @@
+/* renewal.h: renews the leases of one queue's jobs without the GIL, so that a task may hold it.
+ *
+ * One thread calls renewer_run. It renews each lease after a third of its length: in an engine of
+ * this process, or over a connection of its own. If it has neither, or that fails, it returns the
+ * lease to its caller.
+ *
+ * Threads: any may call the other functions. They hold the lock only briefly. Times are in ns, on
+ * clock_steady_ns.
+ */
+#ifndef VEL_RENEWAL_H
+#define VEL_RENEWAL_H
+
+#include "db/engine.h"
+
+typedef struct {
+    const uint8_t *id;    /* borrowed */
+    uint32_t id_size;
+    int64_t token, length;
+    int64_t valid_until;  /* atomic: it lasts at least this long; 0: it is lost */
+    int64_t renew_at;
+    size_t position;      /* in the heap, plus 1; 0: not in it */
+} vel_lease;
+
+/* A copy of a lease that is being renewed. Its holder may free the original at any time. */
+typedef struct {
+    uint8_t id[ID_SIZE_MAX];
+    uint32_t id_size;
+    int64_t token, length, begun;
+} lease_copy;
+
+typedef struct {
+    pthread_mutex_t lock;
+    pthread_cond_t wake, entered;
+    vel_lease **heap;     /* by renew_at */
+    size_t count, capacity;
+    vel_lease *current;   /* the original of `copy`; NULL if it has been removed */
+    lease_copy copy;
+    int64_t wake_at;      /* when the thread examines the heap next */
+    bool running, stopped;
+} vel_renewer;
+
+/* Where renewals go: a collection, or else a socket, or else nowhere. */
+typedef struct {
+    vel_engine *e;
+    vel_collection *c;
+    int fd;               /* -1: none */
+    uint32_t request;     /* the id of the last request on it */
+    const uint8_t *head;  /* the payload of a renewal, up to its arguments */
+    size_t head_size;
+} renewal_target;
+
+typedef enum { RENEWAL_DONE, RENEWAL_LOST, RENEWAL_FAILED } renewal_outcome;
+
+void renewer_open(vel_renewer *r);
+/* Requires: it has no leases, and renewer_run has returned. */
+void renewer_close(vel_renewer *r);
+
+/* Begin to renew a lease that was granted at or after `granted`. VEL_OK or VEL_E_NOMEM. */
+vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted);
+/* Idempotent. */
+void renewer_remove(vel_renewer *r, vel_lease *lease);
+
+/* Renew leases. Returns false once the renewer is stopped. Returns true if the caller must renew
+ * r->copy, close the socket, and call renewer_finish. Without the GIL. */
+bool renewer_run(vel_renewer *r, renewal_target *target);
+void renewer_finish(vel_renewer *r, renewal_outcome outcome);
+/* Wait until renewer_run has been called, or the renewer is stopped. Without the GIL. */
+void renewer_wait_running(vel_renewer *r);
+void renewer_stop(vel_renewer *r);
+
+#endif
