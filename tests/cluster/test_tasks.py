@@ -13,7 +13,7 @@ import pytest
 pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
+from support.cluster.clusters import Cluster  # noqa: E402
 from support.waiting import eventually, run_async  # noqa: E402
 from velocity import aio  # noqa: E402
 from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
@@ -56,14 +56,11 @@ def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
             node = own._sync._backend.node
             jobs = await db.create_collection("jobs", consistency="strong")
             await jobs.put("a", {})
-            with blocked_syncs("/journal/") as waits:
-                # Not through the client: its connection's thread could be the one that syncs.
-                first = asyncio.create_task(own.put("jobs", "a", {}))
-                await asyncio.to_thread(waits.wait)
+            with node._drive_lock:  # no thread can run Raft, so all writes are queued at once
                 given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
-                await asyncio.to_thread(eventually, lambda: len(node.writes.calls()) > TASKS)
+                await asyncio.to_thread(eventually, lambda: len(node.writes.calls()) == TASKS)
                 given_up.cancel()
-            await asyncio.gather(first, *tasks)
+            await asyncio.gather(*tasks)
             assert await jobs.keys() == ["a", "j0"]
 
     run_async(main())
