@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -46,6 +46,11 @@ $(VENV)/.mongodb: $(VENV)/.base
 
 $(VENV)/.colonyos: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[colonyos]" pycolonies)
+	@touch $@
+
+# The tasks of Celery's own tests use a Redis client.
+$(VENV)/.redis: $(VENV)/.base
+	@$(call quietly,$(PIP) install "redis>=5")
 	@touch $@
 
 $(VENV)/.dev: $(VENV)/.test
@@ -108,6 +113,14 @@ conformance: build $(VENV)/.test
 	for backend in $(BACKENDS); do $(PYTEST) $(TESTS) --backend=$$backend $(ARGS) || exit 1; done
 
 handles: conformance
+
+# Kills real workers of Celery, Django, APScheduler and Huey, and the owner of their database.
+test-workers: build $(VENV)/.test
+	$(PYTEST) tests/integrations -m slow $(ARGS)
+
+# Downloads those frameworks' own backend suites, and runs them. See docs/internals/testing.md.
+test-integrations: build $(VENV)/.test $(VENV)/.redis
+	VELOCITY_TEST_UPSTREAM=1 $(PY) -m pytest tests/upstream $(ARGS)
 
 # Simulates power failures, and fails each file operation in turn. See docs/internals/testing.md.
 crash: build $(VENV)/.test

@@ -36,6 +36,7 @@ settings.load_profile("velocity")
 
 collect_ignore_glob = ["*/test_search*.py"] if "search" in EMBEDDED.lacks else []
 collect_ignore = [] if os.environ.get("VELOCITY_TEST_MONGODB") else ["mongodb"]
+collect_ignore += [] if os.environ.get("VELOCITY_TEST_UPSTREAM") else ["upstream"]
 
 # A wheel lacks the test-only extensions, so tests that need them are not collected against an
 # installed wheel. In a source tree they must be built, and their absence is an error.
@@ -121,7 +122,7 @@ def import_numpy_unwatched():
 
 # Tests of the Python layer, which --modes=rest does not repeat.
 ABOVE_THE_CORE = re.compile(
-    r"tests/(cli|colonyos|docs|examples|language|simulation|unit/(?!core/)\w+)/"
+    r"tests/(cli|colonyos|docs|examples|integrations|language|simulation|unit/(?!core/)\w+)/"
 )
 CONFORMANCE = Path(__file__).with_name("conformance")
 COLONYOS = CONFORMANCE.with_name("colonyos")

@@ -81,6 +81,11 @@ if TYPE_CHECKING:
     from velocity import colonyos as colonyos
     from velocity.py.api.connect import connect
     from velocity.py.api.cursor import Cursor
+    from velocity.py.api.from_url import from_url
+    from velocity.py.api.queue.job import Job, JobInfo
+    from velocity.py.api.queue.listener import Listener
+    from velocity.py.api.queue.lock import Lock
+    from velocity.py.api.queue.queue import Queue
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed import TypedCollection, TypedResult
     from velocity.py.backup.create import BackupReport
@@ -142,6 +147,10 @@ __all__ = [
     "Health",
     "HistoryLostError",
     "IndexInfo",
+    "Job",
+    "JobInfo",
+    "Listener",
+    "Lock",
     "Member",
     "MemoryLimitError",
     "NotFoundError",
@@ -150,6 +159,7 @@ __all__ = [
     "QueryError",
     "QueryResult",
     "QueryTimeoutError",
+    "Queue",
     "ReadOnlyError",
     "RepairReport",
     "ReplicaCheck",
@@ -172,6 +182,7 @@ __all__ = [
     "Watch",
     "connect",
     "copy",
+    "from_url",
     "open",
     "repair",
     "restore",
@@ -196,8 +207,13 @@ _MODULE_OF = {
     "Grant": "config.access",
     "Health": "records.results",
     "IndexInfo": "records.index_info",
+    "Job": "api.queue.job",
+    "JobInfo": "api.queue.job",
+    "Listener": "api.queue.listener",
+    "Lock": "api.queue.lock",
     "Member": "config.cluster",
     "Query": "records.query",
+    "Queue": "api.queue.queue",
     "RepairReport": "records.results",
     "ReplicaCheck": "records.replica_check",
     "Schema": "schema.definition",
@@ -212,6 +228,7 @@ _MODULE_OF = {
     "Watch": "embedded.watch",
     "connect": "api.connect",
     "copy": "copying.copy",
+    "from_url": "api.from_url",
     "repair": "backup.repair",
     "restore": "backup.restore",
     "serve": "server.serve",

@@ -6,20 +6,26 @@ from velocity.py.aio.database import (
     AsyncTransaction,
     AsyncVelocityDB,
     connect,
+    from_url,
     open,
     verify,
 )
+from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.watch import AsyncWatch
 
 __all__ = [
     "AsyncCollection",
     "AsyncCursor",
+    "AsyncJob",
+    "AsyncLock",
+    "AsyncQueue",
     "AsyncTransaction",
     "AsyncTypedCollection",
     "AsyncVelocityDB",
     "AsyncWatch",
     "connect",
+    "from_url",
     "open",
     "verify",
 ]

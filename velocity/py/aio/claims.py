@@ -1,10 +1,11 @@
-"""Completes a claim whose task is cancelled, so that the claimed document reaches the task."""
+"""Completes a claim whose task is cancelled, so that what it has claimed is not lost."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -17,27 +18,51 @@ class _UncancellableTask(asyncio.Task[T]):
         return False
 
 
-async def uninterrupted_claim(
-    claim: Callable[[], Awaitable[T]], stop: Callable[[], object] = int
-) -> T:
-    """Run a claim to its end. If it returns a document, a cancellation takes effect at the task's
-    next suspension instead. A cancellation calls `stop`, which may end the claim early.
-    """
+async def _run_to_end(
+    call: Callable[[], Awaitable[T]], stop: Callable[[], object] = int
+) -> tuple[asyncio.Task[T], asyncio.CancelledError | None]:
+    """Return the finished task of a call, and the caller's cancellation during it, if any."""
 
     async def run() -> T:
-        return await claim()
+        return await call()
 
-    await asyncio.sleep(0)  # raises the cancellation that the previous claim has postponed
-    task: Any = asyncio.current_task()
-    earlier = task.cancelling() if sys.version_info >= (3, 11) else 0
-    running = _UncancellableTask(run())
-    cancellation = None
+    running, cancellation = _UncancellableTask(run()), None
     while not running.done():
         try:
             await asyncio.wait([running])
         except asyncio.CancelledError as error:
             cancellation = error
             stop()
+    return running, cancellation
+
+
+async def revocable_claim(
+    claim: Callable[[], Awaitable[T]],
+    stop: Callable[[], object] = int,
+    undo: Callable[[T], Awaitable[object]] | None = None,
+) -> T:
+    """Run a claim to its end. A cancellation calls `stop`, and takes effect once `undo` has
+    finished with the claim's result.
+    """
+    running, cancellation = await _run_to_end(claim, stop)
+    if cancellation is None:
+        return running.result()
+    if not running.cancelled() and running.exception() is None and undo and running.result():
+        undoing, _ = await _run_to_end(partial(undo, running.result()))
+        raise cancellation from undoing.exception()
+    raise cancellation
+
+
+async def uninterrupted_claim(
+    claim: Callable[[], Awaitable[T]], stop: Callable[[], object] = int
+) -> T:
+    """Run a claim to its end. If it returns a document, a cancellation takes effect at the task's
+    next suspension instead. A cancellation calls `stop`, which may end the claim early.
+    """
+    await asyncio.sleep(0)  # raises the cancellation that the previous claim has postponed
+    task: Any = asyncio.current_task()
+    earlier = task.cancelling() if sys.version_info >= (3, 11) else 0
+    running, cancellation = await _run_to_end(claim, stop)
     if cancellation is not None:
         if running.cancelled():
             raise cancellation

@@ -12,11 +12,13 @@ import functools
 import inspect
 import os
 from collections.abc import AsyncIterator, Callable, Generator, Mapping
+from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.loop_pool import LoopPools
+from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
 from velocity.py.aio.runners import collection_runner, database_runner
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
@@ -37,6 +39,7 @@ from velocity.py.api.backend import Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.transaction import Transaction
@@ -238,6 +241,28 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     count = waits(Transaction.count)
     """Count the documents that match a filter. See `Transaction.count`."""
 
+    async def enqueue(
+        self,
+        queue: AsyncQueue,
+        body: Any,
+        *,
+        topic: str = "default",
+        priority: int = 0,
+        delay: float | timedelta | None = None,
+        at: datetime | float | None = None,
+        id: str | None = None,
+        ttl: float | timedelta | None = None,
+    ) -> str | None:
+        """Add a job to a queue when the transaction commits. See `Transaction.enqueue`."""
+        target = queue._sync if isinstance(queue, AsyncQueue) else queue
+        enqueue = functools.partial(self._sync.enqueue, target, body, topic=topic, id=id)
+        return await self._runner.wait(enqueue, priority=priority, delay=delay, at=at, ttl=ttl)
+
+    async def done(self, job: AsyncJob, result: Any = None) -> None:
+        """Complete a job when the transaction commits. See `Transaction.done`."""
+        target = job._sync if isinstance(job, AsyncJob) else job
+        await self._runner.wait(self._sync.done, target, result)
+
 
 class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """The asyncio version of `VelocityDB`, as returned by `velocity.aio.open` and `connect`.
@@ -360,6 +385,32 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Begin a serializable transaction, for use in an `async with` block, without `await`."""
         return AsyncTransaction(self._sync.transaction(), self._runner)
 
+    async def queue(
+        self,
+        name: str,
+        *,
+        lease: float | timedelta = 30,
+        max_attempts: int | None = 5,
+        keep: float | timedelta | None = 0,
+        consistency: Consistency | str | None = None,
+    ) -> AsyncQueue:
+        """Return a job queue, and create it if it does not exist. See `VelocityDB.queue`."""
+        queue = await self._runner.wait(
+            self._sync.queue,
+            name,
+            lease=lease,
+            max_attempts=max_attempts,
+            keep=keep,
+            consistency=consistency,
+        )
+        return AsyncQueue(queue, self._runner, self._handle(queue.jobs))
+
+    def lock(self, name: str, *, lease: float | timedelta = 30) -> AsyncLock:
+        """Return a lock for an `async with` block, without `await`. See `VelocityDB.lock`."""
+        return AsyncLock(self._sync.lock(name, lease=lease), self._runner)
+
+    list_queues = waits(VelocityDB.list_queues)
+    """Return the names of all queues. See `VelocityDB.list_queues`."""
     memoize = _memoize
     """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
     drop_collection = waits(VelocityDB.drop_collection)
@@ -539,6 +590,11 @@ Use `await` or `async with` on the result to get an `AsyncVelocityDB`.
 
 connect = _opens(sync_connect)
 """Connect to a database server for asyncio, with the arguments of `velocity.connect`.
+
+Use `await` or `async with` on the result to get an `AsyncVelocityDB`.
+"""
+from_url = _opens(sync_from_url)
+"""Open a database by its URL for asyncio, with the arguments of `velocity.from_url`.
 
 Use `await` or `async with` on the result to get an `AsyncVelocityDB`.
 """

@@ -66,6 +66,7 @@ from velocity.py.runtime.threads import native_lock
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
+    from velocity.py.api.queue.store import JobStore
     from velocity.py.embedded.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexInfo
@@ -1332,6 +1333,12 @@ class Collection(MutableMapping[str, Any]):
         """Return the scope that all collections of a transaction must share, or raise if this
         collection cannot be used in a transaction."""
         return None
+
+    def _job_store(self) -> JobStore:
+        """Return a new object for the queue operations on this collection."""
+        from velocity.py.api.queue.store import JobStore
+
+        return JobStore(self)
 
     def _scan_arguments(
         self,

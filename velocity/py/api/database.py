@@ -10,6 +10,7 @@ import dataclasses
 import inspect
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
 
@@ -43,6 +44,9 @@ from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
+    from velocity.py.api.queue.channel import Channel
+    from velocity.py.api.queue.lock import Lock
+    from velocity.py.api.queue.queue import Queue
     from velocity.py.api.typed import TypedCollection
     from velocity.py.backup.create import BackupReport
     from velocity.py.monitoring.metrics import Metrics
@@ -122,7 +126,8 @@ class VelocityDB:
         # A cluster node wraps its own backends, and there a failed lookup is routine.
         self._suggests_names = backend is None
         self._handles: dict[str, Collection] = {}
-        self._handles_lock = native_lock()  # protects _handles; never held across a call
+        self._queues: dict[str, Channel] = {}
+        self._handles_lock = native_lock()  # protects both; never held across a call
         # Transactions in the core use the cached handles directly.
         self._transaction_engine = None
         if self._tracer is None and type(self).collection is VelocityDB.collection:
@@ -185,6 +190,8 @@ class VelocityDB:
         Closing the last handle of a data directory syncs all writes and releases the directory.
         Closing a client leaves the database open on its server.
         """
+        for channel in list(self._queues.values()):
+            channel.close()
         self._backend.close()
         self._forget_handles(list(self._handles))
 
@@ -455,6 +462,55 @@ class VelocityDB:
 
     memoize = memoize
     """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
+
+    # --- queues and locks ---
+
+    def queue(
+        self,
+        name: str,
+        *,
+        lease: float | timedelta = 30,
+        max_attempts: int | None = 5,
+        keep: float | timedelta | None = 0,
+        consistency: Consistency | str | None = None,
+    ) -> Queue:
+        """Return a job queue, and create it if it does not exist.
+
+        `lease`, `max_attempts` and `keep` are not stored. They apply to the jobs that are claimed
+        through the returned object.
+
+        Args:
+            name: The name of the queue, and of the collection that stores its jobs.
+            lease: Seconds after which the job of a dead worker is ready again.
+            max_attempts: The number of attempts after which a job is dead. None means no limit.
+            keep: Seconds for which a done job stays, with its result. None keeps it forever.
+            consistency: The consistency level of a new queue. None selects `"strong"`.
+
+        Raises:
+            ConfigError: An argument is invalid, the name is that of another collection with
+                documents, or the database evicts documents.
+            ConsistencyError: The level is `"eventual"`, or differs from that of the existing queue.
+        """
+        from velocity.py.api.queue.catalog import open_queue
+
+        return open_queue(self, name, lease, max_attempts, keep, consistency)
+
+    def list_queues(self) -> list[str]:
+        """Return the names of all queues, sorted."""
+        from velocity.py.api.queue.catalog import list_queues
+
+        return list_queues(self)
+
+    def lock(self, name: str, *, lease: float | timedelta = 30) -> Lock:
+        """Return a lock that all users of the database share, without acquiring it.
+
+        Args:
+            name: The name of the lock, of up to 255 bytes.
+            lease: Seconds after which the lock of a dead holder is free again.
+        """
+        from velocity.py.api.queue.lock import Lock
+
+        return Lock(self, name, lease)
 
     # --- administration ---
 

@@ -179,6 +179,16 @@ _TABLE = (
     Method(_COLLECTION, "evolve", "evolve", _WRITE, **_DDL),
     Method(_COLLECTION, "create_index", "create_index", _WRITE, **_DDL),
     Method(_COLLECTION, "drop_index", "drop_index", _WRITE, **_DDL),
+    # Job queues, as in JobStore
+    Method(_COLLECTION, "queue_put", "_queue_put", _WRITE, internal=True),
+    Method(_COLLECTION, "queue_claim", "_queue_claim", _WRITE, internal=True),
+    Method(_COLLECTION, "queue_change", "_queue_change", _WRITE, internal=True),
+    Method(_COLLECTION, "queue_renew", "_queue_renew", _WRITE, internal=True),
+    Method(_COLLECTION, "queue_wait", "_queue_wait", _READ, internal=True, bounded=True),
+    Method(_COLLECTION, "queue_time", "_queue_time", _READ, internal=True),
+    Method(_DB, "queue", None, _WRITE),
+    Method(_DB, "lock", None, _WRITE),
+    Method(_DB, "list_queues", None, _READ),
     # The catalog
     Method(_DB, "collection", "_collection", _READ),
     Method(_DB, "list_collections", "list_collections", _READ),

@@ -60,7 +60,7 @@ def reject_url(data_dir: str) -> None:
     has_password = re.search(r"^/?[^/]*:.*@|\?.*password=", rest, re.IGNORECASE)
     if has_password or scheme.strip().lower() in _schemes():
         raise ConfigError(
-            f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.connect, or to "
+            f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.from_url, or to "
             "--connect on the command line"
         )
 
@@ -88,8 +88,8 @@ def _velocity_url(url: str, options: ConnectOptions) -> Backend:
         )
     if "?" in addresses:
         raise ConfigError(
-            "a velocity:// URL must not have parameters. Remove them, or pass them to "
-            "velocity.connect as keyword arguments"
+            "a velocity:// URL must not have parameters here. Use velocity.from_url, or pass them "
+            "to velocity.connect as keyword arguments"
         )
     return backend_for_addresses(addresses.split(","), options)
 

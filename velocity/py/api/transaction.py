@@ -13,7 +13,7 @@ Only one thread at a time may use a transaction.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -50,6 +50,8 @@ from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
+    from velocity.py.api.queue.job import Job
+    from velocity.py.api.queue.queue import Queue
     from velocity.py.records.results import CASRequest
 
 
@@ -81,6 +83,7 @@ class Transaction:
     _search_check = "unchanged"  # the condition on a collection that was searched
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
+    _completed: Mapping[Job, Any] = {}  # the jobs that the commit completes, and their results
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
@@ -130,6 +133,10 @@ class Transaction:
         for (name, id), document in self._read.items():
             stamp = 0 if document is None else document._stamp
             ops.append(("check", self._db._handle(name), id, None, None, stamp))
+        if self._completed:
+            from velocity.py.api.queue.transactional import commit
+
+            return commit(self, ops + self._ops)[len(ops) :]
         return self._apply(ops + self._ops)[len(ops) :]
 
     def _apply(self, ops: list[Op]) -> list[int]:
@@ -477,6 +484,52 @@ class Transaction:
                 before = self._first_read(collection, id)
                 total += _matches(document, compiled) - _matches(before, compiled)
         return total
+
+    def enqueue(
+        self,
+        queue: Queue,
+        body: Any,
+        *,
+        topic: str = "default",
+        priority: int = 0,
+        delay: float | timedelta | None = None,
+        at: datetime | float | None = None,
+        id: str | None = None,
+        ttl: TimeToLive | None = None,
+    ) -> str | None:
+        """Add a job to a queue when the transaction commits. See `Queue.put`.
+
+        Args:
+            queue: A queue of this transaction's database handle.
+            body: Any value that a document's field can hold.
+            topic: The job's topic.
+            priority: Jobs with a higher priority are claimed first.
+            delay: Seconds from this call until the job becomes ready.
+            at: The time at which it becomes ready, as a datetime or in seconds since 1970.
+            id: The job's id, for deduplication. None generates one.
+            ttl: Seconds after which the job is discarded, unless it has been claimed.
+
+        Returns:
+            The id, or None if the queue already has a job with that id.
+        """
+        from velocity.py.api.queue.transactional import enqueue
+
+        return enqueue(self, queue, body, topic, priority, id, delay, at, ttl)
+
+    def done(self, job: Job, result: Any = None) -> None:
+        """Complete a job when the transaction commits, so that its effects happen exactly once.
+
+        If the job's lease was lost, the commit raises `ConflictError` and writes nothing, and
+        `job.lost` is True. After any other conflict the job is still held, and the transaction can
+        be retried.
+
+        Args:
+            job: A job that was claimed through this transaction's database handle.
+            result: A value to store with the job, if the queue keeps done jobs.
+        """
+        from velocity.py.api.queue.transactional import complete
+
+        complete(self, job, result)
 
     def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
         return checked_object(what, fields, self._db._backend.default)

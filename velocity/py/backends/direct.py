@@ -21,6 +21,7 @@ from velocity.py.language.projections import Project
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
+    from velocity.py.api.queue.store import JobStore
     from velocity.py.embedded.watch import MakeEvent
     from velocity.py.records.search_hit import SearchHit
 
@@ -48,6 +49,11 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
     @property
     def _sharded(self) -> bool:
         return bool(read_metadata(self).get("shard", True))
+
+    def _job_store(self) -> JobStore:
+        from velocity.py.backends.direct_queue import DirectJobStore, EngineJobStore
+
+        return (DirectJobStore if self._backend.transaction_engine else EngineJobStore)(self)
 
     def _sibling(self, name: str) -> Collection:
         sibling: Collection = self._backend.sibling(name)

@@ -18,6 +18,7 @@ from velocity._core.engine import (
     Mailbox,
     has_input,
     is_query_call,
+    is_queue_call,
     is_transaction_call,
 )
 from velocity._core.errors import UnavailableError, VelocityError
@@ -163,7 +164,7 @@ class Connection(Channel):
     def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
         """Return the mailbox if the request is a call that the server's core may execute."""
         if kind == CALL and MAILBOX_QUERIES in self.features:
-            if is_query_call(payload) or is_transaction_call(payload):
+            if is_queue_call(payload) or is_query_call(payload) or is_transaction_call(payload):
                 return self.find_mailbox()
         return None
 

@@ -89,6 +89,7 @@ class Pool:
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
+        self.encrypted, self._tls_config = tls is not None, tls
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._token = token
         self._cluster = ClusterCheck()
@@ -106,6 +107,12 @@ class Pool:
         self._name = os.urandom(16)
         while self._idle:
             self._idle.pop().close()
+
+    def separate(self) -> Pool:
+        """Return a new pool for the same servers. The caller closes it."""
+        pool = Pool(self.addresses, self.timeout, self._tls_config, self._token)
+        pool._cluster = self._cluster
+        return pool
 
     def close(self) -> None:
         """Close all connections. Idempotent."""
@@ -298,7 +305,7 @@ class Pool:
             connection.instance, connection.calls_only = about["instance"], about["calls_only"]
             connection.features = features_of(about)
             connection.gathers = about.get("gathers", False)
-            connection.silence = _silence(self.timeout)
+            connection.silence = silence_for(self.timeout)
             connected.settimeout(connection.silence)
         except BaseException:
             connection.close()
@@ -314,7 +321,7 @@ class Pool:
             raise
 
 
-def _silence(timeout: float) -> float:
+def silence_for(timeout: float) -> float:
     """Return the seconds without a reply before the server is probed.
 
     Probing an unresponsive server takes the full timeout. With a timeout of 0, a busy server would

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import raise_unmet
@@ -44,6 +44,9 @@ from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import LIMITS, UNMET, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
+
+if TYPE_CHECKING:
+    from velocity.py.api.queue.store import JobStore
 
 # The cluster operations that change nothing.
 QUERIES = ("members", "leader", "lags", "number", "check")
@@ -204,6 +207,11 @@ class RemoteCollection(RpcCollection):
     def __init__(self, backend: RemoteBackend, name: str, number: int) -> None:
         super().__init__(backend, name, number)
         self._documents = Documents(backend, self)
+
+    def _job_store(self) -> JobStore:
+        from velocity.py.client.queue import RemoteJobStore
+
+        return RemoteJobStore(self._documents.backend, self)
 
     @property
     def _stale(self) -> bool:

@@ -189,7 +189,8 @@ class NodeBackend(EmbeddedBackend):
             part = self._common_part(op[1][0] for op in call.args[0])
         else:
             part = None
-        if part is self._replicated:
+        # A queue's calls are not entries of the log, but consist of calls that are.
+        if part is self._replicated and not call.method.name.startswith("queue_"):
             return self.replicated.serve(call, session)
         return execute(db, call, session)
 

@@ -17,6 +17,7 @@ from velocity._core.waiting import Call, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
+from velocity.py.api.queue.store import JobStore
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.client.fast_arguments import WRITES, method_arguments
 from velocity.py.client.fast_path import Documents
@@ -24,6 +25,7 @@ from velocity.py.client.limits import with_lists
 from velocity.py.client.rpc import RpcBackend, RpcCollection
 from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.proposer import named
 from velocity.py.cluster.writes.writer import Writer
@@ -121,6 +123,9 @@ class ReplicatedCollection(RpcCollection):
 
     def _transaction_scope(self) -> str:
         return "replicated"
+
+    def _job_store(self) -> JobStore:
+        return ReplicatedJobStore(self)
 
     def _in_replica(self) -> DirectCollection:
         """The same collection in this node's replica."""

@@ -12,12 +12,14 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import intercepted
+from velocity.py.api.queue.store import JobStore
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import claims, matches
 from velocity.py.mongodb.edits import Unsuitable
 from velocity.py.mongodb.errors import BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.querying import QueryingCollection
+from velocity.py.mongodb.queue import MongoJobStore
 from velocity.py.mongodb.single import SingleWrites
 from velocity.py.records.results import CASRequest
 
@@ -47,6 +49,9 @@ class MongoCollection(QueryingCollection):
 
     def _upsert_lock(self) -> None:
         return None
+
+    def _job_store(self) -> JobStore:
+        return MongoJobStore(self, self._backend.connection)
 
     # --- writes of one document ---
 

@@ -17,6 +17,7 @@ from velocity._core.engine import after_fork
 from velocity.py.runtime.forks import reset_on_fork
 
 L = TypeVar("L")
+T = TypeVar("T")
 
 POLL = 0.005  # seconds between two polls of a greenlet
 
@@ -45,16 +46,14 @@ def in_greenlet() -> bool:
     return _is_patched() and _native.get_ident() not in _background
 
 
-def wait_cooperatively(wait: Callable[[float], bool], seconds: float) -> bool:
-    """Return wait(seconds), which blocks its thread. A greenlet polls instead."""
+def wait_cooperatively(wait: Callable[[float], T], seconds: float) -> T:
+    """Return wait(seconds), which blocks its thread. A greenlet polls until the result is true."""
     if not in_greenlet():
         return wait(seconds)
     end = time.monotonic() + seconds
-    while not wait(0.0):
-        if time.monotonic() >= end:
-            return False
+    while not (result := wait(0.0)) and time.monotonic() < end:
         time.sleep(POLL)
-    return True
+    return result
 
 
 class BackgroundThread:

@@ -16,8 +16,8 @@ from velocity.py.wire.handshake import STOPS
 MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
 
-# Their work is proportional to the request, and the core's fast path takes them as well.
-_BY_ID = {"insert_many", "put_many", "delete_many"}
+# Their duration follows from the request, and the core's fast path takes them as well.
+_UNTIMED = {"insert_many", "put_many", "delete_many", "queue_wait"}
 _DEFAULT_REMEDY = (
     "This is the server's query_timeout. Add an index, narrow the query or pass a larger timeout"
 )
@@ -44,7 +44,7 @@ class RunningQueries:
     def run(self, call: WireCall, execute: Callable[..., Any], *args: Any) -> Any:
         """Return execute(*args), within the limits of the call."""
         timeout, remedy = call.timeout, None
-        if timeout is None and call.method.name not in _BY_ID:
+        if timeout is None and call.method.name not in _UNTIMED:
             timeout, remedy = self._timeout, _DEFAULT_REMEDY
         limits = Limits(timeout, memory=self._memory, peer=self._peer, remedy=remedy)
         self._running.add(limits)

@@ -36,8 +36,8 @@ def requirements(call: WireCall, default: Default | None) -> Iterable[Requiremen
     method = call.method
     if method.target is Target.DATABASE:
         return _DATABASE_RULES.get(method.name, _administration)(call)
-    internal_write = method.internal and method.access is not Access.READ
-    own = Role.ADMIN if internal_write else _ROLE_FOR[method.access], _name_in(call.collection)
+    role = Role.ADMIN if method.name == "load" else _ROLE_FOR[method.access]  # it bypasses schemas
+    own = role, _name_in(call.collection)
     if method.name == "aggregate":
         return own, *_of_pipeline(plain(_first_argument(call, "pipeline"), default))
     if method.name == "open_cursor" and "pipeline" in call.kwargs:

@@ -25,7 +25,7 @@ from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.prepared_queries import PreparedQueries
 from velocity.py.server.rejections import RejectionLog
-from velocity.py.server.session import Session
+from velocity.py.server.session import QueueIsIdle, Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
 from velocity.py.server.watch_request import WatchIsIdle
@@ -235,6 +235,9 @@ class Server:
                 except WatchIsIdle as waiting:
                     request.suspend()
                     self._idle_watches.add(waiting.request, request)
+                    continue
+                except QueueIsIdle:
+                    request.park()
                     continue
                 if reply[0] == RESULT:
                     self._queries.prepare(request.payload)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import fields
+from functools import partial
 from itertools import takewhile
 from typing import Any
 
@@ -17,8 +18,9 @@ from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import METHODS
 from velocity.py.api.transaction import common_scope
-from velocity.py.backends.direct import direct
+from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.language.arguments import id_range
@@ -31,11 +33,15 @@ PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
 RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"
 
 
+class QueueIsIdle(BaseException):
+    """A wait for jobs is authorized, and the core's server must complete it."""
+
+
 class Session:
     """The resources that one connection has open."""
 
     def __init__(self, idle_engine: Engine | None = None) -> None:
-        """A watch on `idle_engine` raises WatchIsIdle instead of waiting."""
+        """A wait on `idle_engine` raises WatchIsIdle or QueueIsIdle instead of blocking."""
         self.idle_engine = idle_engine
         self.watch: ServedWatch | None = None
         self.backup: BackupStream | None = None
@@ -194,6 +200,13 @@ def _watch(
     return changes
 
 
+def _queue_call(verb: str, collection: Collection, session: Session, *args: Any) -> Any:
+    if verb == "wait" and isinstance(collection, DirectCollection):
+        if collection._engine is session.idle_engine:
+            raise QueueIsIdle
+    return getattr(collection._job_store(), verb)(*args)
+
+
 def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:
     """Start a backup, which the client reads in chunks."""
     source = embedded_backend(db).admin.backup_source(before)
@@ -236,4 +249,5 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "scan_page": _scan_page,
     "validate": _validate,
     "watch": _watch,
+    **{name: partial(_queue_call, name[6:]) for name in METHODS if name.startswith("queue_")},
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Engine, detect_fork
 from velocity.py.api.backend import Backend
@@ -23,6 +23,9 @@ from velocity.py.runtime.threads import native_lock
 from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 from velocity.py.shared.owner import own
 
+if TYPE_CHECKING:
+    from velocity.py.api.queue.store import JobStore
+
 
 class OwnerCollection(DirectCollection):
     """In a child, the core's methods forward to `_moved`, and all others through `_intercept`."""
@@ -33,6 +36,10 @@ class OwnerCollection(DirectCollection):
     def _successor(self) -> Collection | None:
         client = self._backend.client()
         return None if client is None else RemoteCollection(client, self.name, self._number)
+
+    def _job_store(self) -> JobStore:
+        successor = self._successor()
+        return super()._job_store() if successor is None else successor._job_store()
 
     def _intercept(
         self,

@@ -58,6 +58,9 @@ class SharedPool(Pool):
         super().close()
         self._leave()
 
+    def separate(self) -> Pool:
+        return SharedPool(self._config)
+
     def join(self, end: float) -> Connection | None:
         """Connect to the owner, or return None if none responds."""
         try:

@@ -1,0 +1,59 @@
+"""Locks, on every backend."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import velocity
+from support.queues import BRIEF, HOUR
+from support.waiting import DEADLINE, eventually
+
+pytestmark = pytest.mark.needs("atomic")
+
+
+def test_threads_hold_a_lock_in_turn_with_rising_fences(scratch):
+    db, fences = scratch.open(), []
+    counter = db.create_collection("counter")
+    counter["n"] = {"value": 0}
+
+    def increment(_):
+        with db.lock("counter", lease=HOUR) as lock:
+            counter["n"] = {"value": counter["n"]["value"] + 1}
+            fences.append(lock.fence)
+        assert not lock.lost
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(increment, range(20), timeout=DEADLINE))
+    assert counter["n"]["value"] == 20 and fences == sorted(set(fences))
+
+
+def test_an_expired_lock_passes_to_a_waiter_and_its_holder_cannot_release_it(scratch):
+    db = scratch.open()
+    first, second = db.lock("a", lease=HOUR), db.lock("a", lease=HOUR)
+    assert (first.fence, first.lost, first.release(), first.extend()) == (None, False, False, False)
+    assert first.acquire(renew=False) and not second.acquire(wait=BRIEF) and second.locked()
+    assert db.lock("b").acquire(wait=0)
+    assert first.extend(BRIEF) and second.acquire(wait=DEADLINE) and second.fence > first.fence
+    eventually(lambda: first.lost)
+    assert not (first.extend() or first.release()) and first.locked()
+    assert second.release() and not second.release() and not first.locked()
+
+
+def test_the_fence_rises_across_a_restart(durable):
+    lock = durable.open().lock("a", lease=BRIEF)
+    assert lock.acquire(renew=False)
+    again = durable.reopen().lock("a")
+    assert again.acquire(wait=DEADLINE) and again.fence > lock.fence
+
+
+def test_invalid_arguments(scratch):
+    db = scratch.open()
+    for name in ("", "x" * 256, None):
+        with pytest.raises(velocity.QueryError, match="name"):
+            db.lock(name)
+    with pytest.raises(velocity.ConfigError, match="lease"):
+        db.lock("a", lease=0)
+    with pytest.raises(velocity.QueryError, match="wait"):
+        db.lock("a").acquire(wait="1")

@@ -1,0 +1,106 @@
+"""Opens and lists queues. A queue is a collection that has these indexes."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
+from velocity.py.api.queue.arguments import SECONDS_MIN, duration, integer
+from velocity.py.api.queue.channel import Channel
+from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.store import ORDER, TIMED
+from velocity.py.config.settings import consistency_setting
+from velocity.py.records.enums import Consistency
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+    from velocity.py.api.database import VelocityDB
+
+LOCKS = "velocity_locks"  # the collection of all locks
+# The fields and the filter of each index. The core finds them by name (queue/search.c).
+INDEXES: dict[str, tuple[list[str], dict[str, Any] | None]] = {
+    "queue_ready": (ORDER, {"state": "ready"}),
+    "queue_topics": (["state", "topic", *ORDER], None),
+    "queue_timers": (["due"], TIMED),
+}
+
+
+def open_queue(
+    db: VelocityDB, name: str, lease: Any, max_attempts: Any, keep: Any, consistency: Any
+) -> Queue:
+    lease = duration("lease", lease, SECONDS_MIN, ConfigError)
+    most = 0 if max_attempts is None else integer("max_attempts", max_attempts, 1, ConfigError)
+    keep = math.inf if keep is None else duration("keep", keep, 0, ConfigError)
+    level = None if consistency is None else consistency_setting("consistency", consistency)
+    channel = _channel(db, name, level)
+    return Queue(channel, db.collection(name), lease, most, keep)
+
+
+def list_queues(db: VelocityDB) -> list[str]:
+    names = []
+    for name in db.list_collections():
+        with contextlib.suppress(NotFoundError):  # dropped concurrently
+            if name != LOCKS and not _missing_indexes(db.collection(name)):
+                names.append(name)
+    return names
+
+
+def _channel(db: VelocityDB, name: str, level: Consistency | None) -> Channel:
+    _reject_eventual(name, level)
+    try:
+        jobs = db._handle(name)
+    except NotFoundError:
+        _reject_cache(db)
+        db.create_collection(
+            name, consistency=level or Consistency.STRONG, if_not_exists=True, shard=False
+        )
+        jobs = db._handle(name)
+    if level not in (None, jobs.consistency):
+        db.create_collection(name, consistency=level, if_not_exists=True)  # raises
+    known = db._queues.get(name)
+    if known is None or known.jobs._number != jobs._number:
+        _reject_eventual(name, jobs.consistency)
+        _create_indexes(db, jobs)
+        channel = Channel(db, jobs)
+        with db._handles_lock:
+            if db._queues.get(name) is known:
+                db._queues[name] = channel
+    return db._queues[name]
+
+
+def _reject_eventual(name: str, level: Consistency | None) -> None:
+    if level is Consistency.EVENTUAL:
+        raise ConsistencyError(
+            f"queue {name!r} cannot have the consistency level 'eventual', which has no atomic "
+            "claims. Use 'strong' or 'quorum'"
+        )
+
+
+def _reject_cache(db: VelocityDB) -> None:
+    if db.config.evict:
+        raise ConfigError(
+            "a database with evict=True cannot have queues or locks, because it would evict them. "
+            "Use a separate database"
+        )
+
+
+def _missing_indexes(jobs: Collection) -> list[str]:
+    present = {index.name for index in jobs.indexes}
+    return [name for name in INDEXES if name not in present]
+
+
+def _create_indexes(db: VelocityDB, jobs: Collection) -> None:
+    if not _missing_indexes(jobs):
+        return
+    _reject_cache(db)
+    # In this order: another process puts its first job after it has created the indexes.
+    has_documents, missing = len(jobs) > 0, _missing_indexes(jobs)
+    if has_documents and len(missing) == len(INDEXES):
+        raise ConfigError(
+            f"collection {jobs.name!r} has documents and is not a queue. Choose another name"
+        )
+    for name in missing:
+        fields, where = INDEXES[name]
+        jobs.create_index(fields, where=where, name=name)

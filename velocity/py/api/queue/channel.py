@@ -1,0 +1,192 @@
+"""Channel: what all Queue, Job and Lock objects of one collection share in a database handle."""
+
+from __future__ import annotations
+
+import random
+import time
+import weakref
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from velocity._core.engine import Renewer, after_fork, detect_fork
+from velocity._core.errors import DatabaseClosedError, QueryTimeoutError, UnavailableError
+from velocity._core.limits import Limits
+from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.renewal import Renewal
+from velocity.py.api.queue.store import DUE, READY, Claimed, JobStore
+from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.runtime.shutdown import check_main_thread
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+T = TypeVar("T")
+
+RESENDS = 3  # of a call whose outcome is unknown
+
+_random = random.Random()  # unaffected by the program's seed
+after_fork(_random.seed)
+random_bits = _random.getrandbits
+
+
+def new_job_id() -> str:
+    """Return an id that sorts by the time of its creation. It is cheaper than a ULID."""
+    detect_fork()
+    return f"{time.time_ns():016x}{random_bits(64):016x}"
+
+
+class Backoff:
+    """Slows down a loop whose waits keep ending at once, although there is no job to claim."""
+
+    FREE_ROUNDS, FIRST, LONGEST = 3, 0.001, 0.05
+
+    def __init__(self) -> None:
+        self._rounds, self._last = 0, time.monotonic()
+
+    def pause(self, end: float) -> None:
+        now = time.monotonic()
+        self._rounds = self._rounds + 1 if now - self._last < self.LONGEST else 0
+        if (extra := min(self._rounds - self.FREE_ROUNDS, 10)) > 0:
+            time.sleep(max(0, min(self.FIRST * 2**extra, self.LONGEST, end - now)))
+        self._last = time.monotonic()
+
+
+class Channel:
+    """Thread-safe. It refers to its database weakly, and its threads end when it is freed."""
+
+    def __init__(self, db: object, jobs: Collection) -> None:
+        self.db, self.jobs = weakref.ref(db), jobs
+        self._lock, self._closed = native_lock(), False
+        self._reset()
+        self._store = jobs._job_store()  # connects now: a handshake needs the owner's GIL
+        reset_on_fork(self, Channel._reset)
+
+    _store: JobStore | None
+    _renewer: Renewer | None
+    _stop_renewal: weakref.finalize[..., Channel] | None = None
+
+    def _reset(self) -> None:
+        if self._stop_renewal is not None:
+            self._stop_renewal.detach()
+        self._store = self._renewer = self._stop_renewal = None
+        self._waits: set[Limits] = set()
+        # Each is called after a claim, with its topics and whether it found all that were ready.
+        self.listeners: set[Callable[[Sequence[str], bool], None]] = set()
+
+    @property
+    def store(self) -> JobStore:
+        detect_fork()
+        if (store := self._store) is None:
+            self._check_open()
+            self._store = store = self.jobs._job_store()
+        return store
+
+    def renewer(self) -> Renewer:
+        """Return the renewer, and start its thread on first use."""
+        store = self.store
+        if (renewer := self._renewer) is not None:
+            return renewer
+        with self._lock:
+            self._check_open()
+            if self._renewer is None:
+                renewal = Renewal(store)
+                self._stop_renewal = weakref.finalize(self, renewal.stop)
+                self._stop_renewal.atexit = False
+                self._renewer = renewal.renewer
+            return self._renewer
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise DatabaseClosedError("the database is closed")
+
+    def close(self) -> None:
+        """Stop the renewals and end all waits."""
+        detect_fork()
+        with self._lock:
+            self._closed = True
+        for limits in self._waits.copy():
+            limits.cancel()
+        if self._stop_renewal is not None:
+            self._stop_renewal()
+        if self._store is not None:
+            self._store.close()
+
+    # --- writes that are resent if their outcome is unknown ---
+
+    def claim(
+        self, topics: Sequence[str], count: int, lease: int, max_attempts: int
+    ) -> tuple[int, list[Claimed]]:
+        """Return the token and the jobs."""
+        store = self.store
+        arguments = topics, count, lease, max_attempts, (token := random_bits(63))
+        try:
+            claimed = store.claim(*arguments, False)
+        except UnavailableError as error:
+            claimed = _resend(error, lambda: store.claim(*arguments, True))
+        if self.listeners:
+            for listener in self.listeners.copy():
+                listener(topics, len(claimed) < count)
+        return token, claimed
+
+    def promote(self) -> None:
+        """Make the due jobs ready."""
+        self.store.claim([], 0, 0, 0, 0, False)
+
+    def change(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> bool:
+        store = self.store
+        try:
+            return store.change(id, token, fields, delay, ttl)
+        except UnavailableError as error:
+            if _resend(error, lambda: store.change(id, token, fields, delay, ttl)):
+                return True
+        job = self.jobs.get(id)  # shows whether an earlier attempt has succeeded
+        if job is None or fields is None:
+            return job is fields
+        return job.get("token") == token and job.get("state") == fields.get("state")
+
+    # --- waiting ---
+
+    def wait(self, topics: Sequence[str], end: float, limits: Limits) -> bool:
+        """Wait until a claim may succeed. Return False at `end`, a time of the monotonic clock.
+
+        Raises QueryTimeoutError if the limits are cancelled.
+        """
+        backoff, promoted = Backoff(), False
+        while True:
+            store = self.store
+            seconds = max(0, min(end - time.monotonic(), store.wait_slice))
+            outcome = self.interruptibly(limits, store.wait, topics, round(seconds * SECOND))
+            if outcome == READY:
+                return True
+            if (promoted or outcome != DUE) and time.monotonic() >= end:
+                return False
+            if promoted := outcome == DUE:
+                self.promote()
+                backoff.pause(end)
+            check_main_thread()
+
+    def interruptibly(self, limits: Limits, wait: Callable[..., T], *args: Any) -> T:
+        """Run a wait within limits that closing the database cancels."""
+        self._waits.add(limits)
+        try:
+            self._check_open()
+            return limits.run(wait, *args)
+        except QueryTimeoutError:
+            self._check_open()
+            raise
+        finally:
+            self._waits.discard(limits)
+
+
+def _resend(error: UnavailableError, call: Callable[[], T]) -> T:
+    """Repeat a call that has failed with this error, while its outcome is unknown."""
+    for _ in range(RESENDS if error.outcome == "unknown" else 0):
+        try:
+            return call()
+        except UnavailableError as next_error:
+            if next_error.outcome != "unknown":
+                break
+    raise error

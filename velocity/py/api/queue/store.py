@@ -1,0 +1,250 @@
+"""JobStore: the atomic operations of a queue, on the methods of any collection.
+
+This class defines their meaning. Subclasses run them in the core or send them to a server, with the
+same arguments: these are the calls of the wire protocol. Times and durations are in ns, and an
+empty list of topics stands for all.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.document import Document
+from velocity._core.engine import Renewer
+from velocity._core.errors import (
+    ConflictError,
+    DuplicateKeyError,
+    HistoryLostError,
+    NotFoundError,
+    VelocityError,
+)
+from velocity._core.limits import check, on_cancel
+from velocity.py.api.queue.arguments import SECOND
+
+if TYPE_CHECKING:
+    from velocity.py.api.backend import Op
+    from velocity.py.api.collection import Collection
+    from velocity.py.embedded.watch import Watch
+
+Claimed = list[Any]  # id, topic, body, priority, attempts, fence
+
+NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
+TIMED = {"state": {"$in": ["delayed", "held"]}}
+ORDER = ["-priority", "due", "sequence"]
+CLAIM_BYTES = 16 << 20  # a claim ends once its jobs exceed this size
+PROMOTIONS = 256  # due jobs in one batch
+POLL = 0.05  # seconds between two checks on a backend without change streams
+
+
+class JobStore:
+    """Thread-safe."""
+
+    wait_slice = 30.0  # the longest single wait, in seconds
+
+    def __init__(self, jobs: Collection) -> None:
+        self.jobs = jobs
+
+    def time(self) -> int:
+        """Return the time that leases and delays refer to."""
+        return time.time_ns()
+
+    def put(self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int) -> bool:
+        """Insert (id, fields) pairs atomically. Return False if one of the ids exists."""
+        now = self.time()
+        new = [(id, scheduled(fields, now, delay, at, n)) for n, (id, fields) in enumerate(jobs)]
+        try:
+            if len(new) == 1:
+                self.jobs.insert(*new[0], ttl=ttl / SECOND or None)
+            else:
+                self.jobs.insert_many(new, ttl=ttl / SECOND or None)
+        except DuplicateKeyError:
+            return False
+        return True
+
+    def claim(
+        self,
+        topics: Sequence[str],
+        count: int,
+        lease: int,
+        max_attempts: int,
+        token: int,
+        resent: bool,
+    ) -> list[Claimed]:
+        """Make the due jobs ready, and claim up to `count`. `max_attempts` is 0 for no limit.
+
+        A claim that is `resent` returns the jobs that it has claimed before, if there are any.
+        """
+        if resent and (claimed := self._claimed_with(token, lease)):
+            return claimed
+        self._promote()
+        claimed, size = [], 0
+        try:
+            while len(claimed) < count and size <= CLAIM_BYTES:
+                if (job := self._claim_one(topics, lease, max_attempts, token)) is None:
+                    break
+                claimed.append(_claimed(job))
+                size += sys.getsizeof(job)
+        except VelocityError:
+            if not claimed:  # otherwise the caller gets those, and the error on its next claim
+                raise
+        return claimed
+
+    def _claim_one(
+        self, topics: Sequence[str], lease: int, max_attempts: int, token: int
+    ) -> Document | None:
+        while True:
+            now = self.time()
+            held = {"state": "held", "due": now + lease, "max_attempts": max_attempts}
+            update = {
+                "$set": {**held, "token": token},
+                "$inc": {"attempts": 1, "claims": 1},
+                "$max": {"claimed": now},
+            }
+            job = self.jobs.find_one_and_update(ready_in(topics), update, ORDER)
+            if job is None or job.expires is None or self._apply(self._without_expiry(job)):
+                return job
+
+    def _without_expiry(self, job: Document, **changes: Any) -> Op:
+        return "replace", self.jobs, job.id, {**job.to_dict(), **changes}, None, job._stamp
+
+    def _claimed_with(self, token: int, lease: int) -> list[Claimed]:
+        now = self.time()
+        found = self.jobs.find({"state": "held", "token": token, "due": {"$gt": now}}, "claimed")
+        return [
+            _claimed(job)
+            for job in found
+            if self._apply(self._without_expiry(job, due=now + lease))
+        ]
+
+    def _promote(self) -> None:
+        due, fields = {**TIMED, "due": {"$lte": self.time()}}, ["state", "attempts", "max_attempts"]
+        while found := self.jobs.find(due, "due", PROMOTIONS, fields=fields).documents:
+            self._apply(*[self._update(job, when_due(job)) for job in found])
+
+    def change(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> bool:
+        """If the job is held with this token, merge `fields` and make it due after `delay`, or
+        delete it if `fields` is None. Return whether it was held.
+        """
+        while (op := self.change_op(id, token, fields, delay, ttl)) is not None:
+            if self._apply(op):
+                return True
+        return False
+
+    def change_op(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> Op | None:
+        """Return `change` as a conditional write, or None if the job is not held."""
+        job, now = self.jobs.get(id), self.time()
+        if job is None or not is_held(job, token, now):
+            return None
+        if fields is None:
+            return "delete", self.jobs, id, None, None, job._stamp
+        return self._update(job, {**fields, "due": now + delay, "sequence": now}, ttl)
+
+    def renew(self, id: str, token: int, lease: int) -> bool:
+        """Like `change`, but only make the lease last at least `lease` from now."""
+        while True:
+            job, now = self.jobs.get(id), self.time()
+            if job is None or not is_held(job, token, now):
+                return False
+            if self._apply(self._update(job, {"due": max(job["due"], now + lease)})):
+                return True
+
+    def _update(self, job: Document, fields: dict[str, Any], ttl: int = 0) -> Op:
+        return "update", self.jobs, job.id, fields, ttl / SECOND or None, job._stamp
+
+    def _apply(self, *ops: Op) -> bool:
+        """Return False if a job has changed since it was read."""
+        try:
+            self.jobs._backend.apply(ops)
+        except (ConflictError, NotFoundError):  # the next read reports a dropped collection
+            return False
+        return True
+
+    # --- waiting ---
+
+    def wait(self, topics: Sequence[str], duration: int) -> int:
+        """Wait until a job is ready or due. Cancelling the call's limits ends the wait."""
+        outcome, due = self._outlook(topics)
+        if outcome or not duration:
+            return outcome
+        if not self.jobs._backend.capabilities.watch:
+            time.sleep(min(POLL, duration / SECOND))
+            return self._outlook(topics)[0]
+        with self.jobs.watch({"$or": [ready_in(topics), TIMED]}) as changes:
+            try:
+                with on_cancel(changes.close):
+                    outcome = self._watch(changes, topics, time.monotonic() + duration / SECOND)
+            except HistoryLostError:
+                return READY
+        check()
+        return outcome
+
+    def _outlook(self, topics: Sequence[str]) -> tuple[int, float]:
+        """Return the outcome of a wait at this moment, and the next due time."""
+        if self.jobs.find_one(ready_in(topics), fields=["state"]) is not None:
+            return READY, math.inf
+        first = self.jobs.find_one(TIMED, "due", fields=["due"])
+        due = math.inf if first is None else first["due"]
+        return DUE if due <= self.time() else NOTHING, due
+
+    def _watch(self, changes: Watch, topics: Sequence[str], end: float) -> int:
+        outcome, due = self._outlook(topics)  # again, now that no change can be missed
+        while not (outcome or changes.closed) and (left := end - time.monotonic()) > 0:
+            event = changes.next(max(0, min(left, (due - self.time()) / SECOND)))
+            if event is None:
+                outcome, due = self._outlook(topics)
+            elif (job := event.document) is not None:
+                if job.get("state") == "ready" and (not topics or job.get("topic") in topics):
+                    return READY
+                if job.get("state") in ("delayed", "held"):
+                    due = min(due, job["due"])
+        return outcome
+
+    # --- for the thread that renews leases ---
+
+    def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
+        """Call Renewer.run, with the means to renew leases in the core if there are any."""
+        return renewer.run()
+
+    def close(self) -> None:
+        """Release what the renewals use."""
+
+
+def scheduled(
+    fields: Mapping[str, Any], now: int, delay: int, at: int, position: int = 0
+) -> dict[str, Any]:
+    """Return the document of a new job, which is at this position in its batch."""
+    due = max(now + delay, at)
+    state = "delayed" if due > now else "ready"
+    return {**fields, "state": state, "due": due, "sequence": now + position}
+
+
+def ready_in(topics: Sequence[str]) -> dict[str, Any]:
+    """Return the filter for the ready jobs of these topics."""
+    if not topics:
+        return {"state": "ready"}
+    return {"state": "ready", "topic": topics[0] if len(topics) == 1 else {"$in": list(topics)}}
+
+
+def is_held(job: Document, token: int, now: int) -> bool:
+    return bool(job.get("state") == "held" and job.get("token") == token and job["due"] > now)
+
+
+def when_due(job: Document) -> dict[str, Any]:
+    """Return the changes of a delayed or held job that has fallen due."""
+    if job["state"] != "held":
+        return {"state": "ready"}
+    exhausted = 0 < job.get("max_attempts", 0) <= job.get("attempts", 0)
+    return {"state": "dead" if exhausted else "ready", "error": "the lease expired"}
+
+
+def _claimed(job: Document) -> Claimed:
+    fields = job.get("topic"), job.get("body"), job.get("priority"), job["attempts"]
+    return [job.id, *fields, job["claimed"] + job["claims"]]

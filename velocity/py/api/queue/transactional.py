@@ -1,0 +1,82 @@
+"""The queue calls of a Transaction."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.errors import ConflictError, QueryError
+from velocity.py.api.queue.arguments import SECOND, job_fields, timing
+from velocity.py.api.queue.channel import new_job_id
+from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.store import scheduled
+
+if TYPE_CHECKING:
+    from velocity.py.api.backend import Op
+    from velocity.py.api.transaction import Transaction
+
+
+def _join(tx: Transaction, queue: Queue) -> None:
+    tx._check_active()
+    if queue._channel.db() is not tx._db:
+        raise QueryError(
+            f"queue {queue.name!r} belongs to another database handle. Begin the transaction on "
+            "the handle that opened the queue"
+        )
+    tx._handle(queue.name)  # checks that it can be committed with the other collections
+
+
+def enqueue(
+    tx: Transaction, queue: Queue, body: Any, topic: Any, priority: Any, id: Any, *times: Any
+) -> str | None:
+    if not isinstance(queue, Queue):
+        raise QueryError(f"queue must be a Queue, got {type(queue).__name__}. Use db.queue(name)")
+    _join(tx, queue)
+    fields, (delay, at, ttl) = job_fields(body, topic, priority), timing(*times)
+    job_id: str = new_job_id() if id is None else id
+    if tx.contains(queue.name, job_id):
+        return None
+    fields = scheduled(fields, queue._channel.store.time(), delay, at)
+    tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
+    return job_id
+
+
+def complete(tx: Transaction, job: Job, result: Any) -> None:
+    if not isinstance(job, Job):
+        raise QueryError(f"job must be a Job, got {type(job).__name__}")
+    _join(tx, job._queue)
+    tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
+    tx._completed = {**tx._completed, job: result}
+
+
+def commit(tx: Transaction, ops: list[Op]) -> list[int]:
+    """Apply the operations together with the completion of the transaction's jobs.
+
+    The jobs are read only now, and again after a conflict, because each renewal changes them.
+    """
+    completions = _completions(tx)
+    while True:
+        try:
+            results = tx._apply(ops + completions)
+            break
+        except ConflictError:
+            before, completions = completions, _completions(tx)
+            if [op[-1] for op in before] == [op[-1] for op in completions]:
+                raise
+    for job in tx._completed:
+        job._ended(True)
+    return results[: len(ops)]
+
+
+def _completions(tx: Transaction) -> list[Op]:
+    ops: list[Op] = []
+    for job, result in tx._completed.items():
+        store = job._queue._channel.store
+        if (op := store.change_op(job.id, job._token, *job._completion(result))) is None:
+            job._ended(False)
+            raise ConflictError(
+                f"job {job.id!r} in {job._queue.name!r} is no longer held: its lease has ended, or "
+                "it is settled. Nothing was written. Do not retry the transaction"
+            )
+        ops.append((op[0], tx._handle(job._queue.name), *op[2:]))
+    return ops

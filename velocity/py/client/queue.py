@@ -1,0 +1,71 @@
+"""RemoteJobStore: a queue on a server, which executes each call with its own clock."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.engine import Renewer
+from velocity._core.errors import DatabaseClosedError
+from velocity.py.api.queue.calls import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
+from velocity.py.client.fast_path import result_of
+from velocity.py.client.pool import silence_for
+from velocity.py.wire.frames import CALL, MESSAGE_MAX
+from velocity.py.wire.values import call_encoder, encode_value
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+    from velocity.py.client.remote import RemoteBackend
+
+SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
+
+
+class RemoteJobStore(EncodedJobStore):
+    def __init__(self, backend: RemoteBackend, jobs: Collection) -> None:
+        super().__init__(jobs)
+        self._backend, self._pool = backend, backend.pool
+        self._encode = {
+            verb: call_encoder(call_fields(verb, jobs), backend.default, MESSAGE_MAX)
+            for verb in VERBS
+        }
+        # A probe is a handshake, which an owner that holds the GIL would fail.
+        self.wait_slice = min(self.wait_slice, SLICE_SHARE * silence_for(self._pool.timeout))
+        # Renewals never wait for a connection, and under gevent share none with the greenlets.
+        self._renewals = self._pool.separate()
+        if not self._pool.encrypted:
+            self._renewals.keep(self._renewals.take())
+
+    def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
+        payload = self._encode[verb](args, NO_KEYWORDS)
+        if verb == "renew":  # it may be sent twice
+            return result_of(self._renewals.exchange(CALL, payload, True))
+        try:
+            return result_of(self._pool.exchange(CALL, payload, False))
+        finally:
+            self._backend.writes.count += 1
+
+    def _read(self, verb: str, *args: Any) -> int:
+        payload = self._encode[verb](args, NO_KEYWORDS)
+        return int(result_of(self._pool.exchange(CALL, payload, True)))
+
+    def time(self) -> int:
+        return self._read("time")
+
+    def wait(self, topics: Sequence[str], duration: int) -> int:
+        return self._read("wait", topics, duration)
+
+    def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
+        try:
+            connection = None if self._pool.encrypted else self._renewals.take_idle()
+        except DatabaseClosedError:
+            return None
+        if connection is None:
+            return renewer.run()
+        head = self._encode["renew"]((), NO_KEYWORDS).removesuffix(encode_value([]))
+        try:
+            return renewer.run(None, connection.socket.fileno(), head)
+        finally:
+            connection.close()
+
+    def close(self) -> None:
+        self._renewals.close()

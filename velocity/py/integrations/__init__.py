@@ -1,0 +1,1 @@
+"""Backends for Celery, Django, APScheduler and Huey. They use only the public API."""
