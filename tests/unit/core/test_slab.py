@@ -136,6 +136,15 @@ def test_the_fuller_regions_are_filled_first_so_that_others_drain(slab):
     assert slab.alloc(4096) == regions[1][0]
 
 
+def test_a_huge_spare_does_not_exclude_a_small_one(slab):
+    small = slab.alloc(64)
+    for ref in filled(slab, 4096, 5 * 512):
+        slab.free(ref)
+    memory = slab.memory
+    slab.free(small)
+    assert slab.memory == memory
+
+
 def test_spare_is_reused_by_any_class(slab):
     ref = slab.alloc(64)
     memory = slab.memory

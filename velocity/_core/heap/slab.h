@@ -7,7 +7,7 @@
  *
  * The free blocks of a class form an intrusive list and are reused first. When the last block of a
  * region is freed, the region is returned to the operating system. To avoid thrashing, a few spare
- * regions are kept, with at most one region's worth of touched bytes in total. The mappings of
+ * regions are kept, with about one region's worth of touched bytes in total. The mappings of
  * freed large blocks are kept for reuse until slab_trim, up to the size of the largest document.
  * Regions are anonymous mappings that are touched from the front, so memory is committed page by
  * page. A class with SLAB_HUGE_REGIONS regions or more requests huge pages; in a small database

@@ -178,11 +178,21 @@ vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number) {
     return status;
 }
 
+/* Small spares have an allowance of their own. Otherwise one huge spare would exclude them all, and
+ * a class that keeps emptying, as those of a queue's jobs do, would map a region each time. */
+static bool spare_fits(const struct slab_private *p, const region *r) {
+    uint64_t small = r->touched;
+    for (uint32_t at = 0; at < p->spare_count; at++)
+        if (!p->regions[p->spares[at]].huge) small += p->regions[p->spares[at]].touched;
+    return p->spare_count < SPARES_MAX &&
+           (p->spare_bytes + r->touched <= SLAB_REGION_SIZE || small <= SLAB_REGION_SIZE / 4);
+}
+
 void slab_region_close(vel_slab *s, uint32_t number) {
     struct slab_private *p = s->p;
     region *r = &p->regions[number];
     r->class = CLASS_SPARE;
-    if (p->spare_count < SPARES_MAX && p->spare_bytes + r->touched <= SLAB_REGION_SIZE) {
+    if (spare_fits(p, r)) {
         p->spares[p->spare_count++] = number;
         p->spare_bytes += r->touched;
     } else {

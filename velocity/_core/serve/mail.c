@@ -93,9 +93,9 @@ static void *mail_main(void *context) {
     uint32_t seen = 0;
     vel_spin spin = {0};
     while (job && !atomic_get_seq(&m->ending)) {
-        if (mail_wait(&box->request_head, seen, STOP_CHECK_NS, &spin) != MAIL_ARRIVED ||
-            atomic_get_seq(&m->ending))
-            continue;
+        mail_outcome outcome =
+            mail_wait(&box->request_head, seen, STOP_CHECK_NS, SPIN_MAILBOX_NS, &spin);
+        if (outcome != MAIL_ARRIVED || atomic_get_seq(&m->ending)) continue;
         seen = atomic_get_acquire(&box->request_head.count);
         atomic_set_seq(&box->begun, seen);
         job = serve_one(m, seen, job);

@@ -89,10 +89,10 @@ static bool has_mail(void *context) {
     return atomic_get_acquire(&a->m->count) != a->seen;
 }
 
-mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin) {
+mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, int64_t spin_ns, vel_spin *spin) {
     int failed = 0;
     awaited_mail a = {m, seen};
-    if (has_mail(&a) || spin_until(spin, SPIN_MAILBOX_NS, has_mail, &a)) return MAIL_ARRIVED;
+    if (has_mail(&a) || spin_until(spin, spin_ns, has_mail, &a)) return MAIL_ARRIVED;
     atomic_set_seq(&m->awaited, 1);
     if (atomic_get_seq(&m->count) == seen) failed = sleep_while(&m->count, seen, ns);
     atomic_set_relaxed(&m->awaited, 0);
@@ -127,8 +127,11 @@ mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, ve
         /* Read `left` before the reply: the server posts its last reply before it sets `left`, and
          * neither changes once the server has gone. */
         bool left = atomic_get_seq(&box->left);
+        /* Unless the spin outlasts the server's wake-up, both sides keep falling asleep. */
+        bool waking = atomic_get_relaxed(&box->request_head.awaited);
         mail_outcome outcome =
-            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LIVENESS_CHECK_NS, spin);
+            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LIVENESS_CHECK_NS,
+                      waking ? SPIN_WAKING_NS : SPIN_MAILBOX_NS, spin);
         if (outcome == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
         if (left) return REPLY_NOT_EXECUTED;
         if (ended) return atomic_get_seq(&box->begun) == count ? REPLY_UNKNOWN : REPLY_NOT_EXECUTED;

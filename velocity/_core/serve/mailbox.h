@@ -44,8 +44,8 @@ void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, u
               const void *payload, uint32_t size);
 
 typedef enum { MAIL_ARRIVED, MAIL_NONE, MAIL_SIGNAL } mail_outcome;
-/* Wait at most ns for a message other than number `seen`. */
-mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, vel_spin *spin);
+/* Wait at most ns for a message other than number `seen`, after spinning for spin_ns. */
+mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, int64_t spin_ns, vel_spin *spin);
 /* Wake the waiting side without a message. */
 void mail_wake(mail_head *m);
 

@@ -13,6 +13,7 @@
 
 /* How long to spin: about the duration of a call when both sides have to be woken. */
 #define SPIN_MAILBOX_NS ((int64_t)20000)
+#define SPIN_WAKING_NS ((int64_t)100000)  /* in a virtual machine, whose idle CPUs halt */
 #define SPIN_SOCKET_NS ((int64_t)60000)
 
 /* Initialize it with zeros. Each side has its own. */
