@@ -114,9 +114,9 @@ conformance: build $(VENV)/.test
 
 handles: conformance
 
-# Kills real workers of Celery, Django, APScheduler and Huey, and the owner of their database.
+# Kills real workers of the queue, Celery, Django, APScheduler and Huey, and their database's owner.
 test-workers: build $(VENV)/.test
-	$(PYTEST) tests/integrations -m slow $(ARGS)
+	$(PYTEST) tests/queues tests/integrations -m slow $(ARGS)
 
 # Downloads those frameworks' own backend suites, and runs them. See docs/internals/testing.md.
 test-integrations: build $(VENV)/.test $(VENV)/.redis

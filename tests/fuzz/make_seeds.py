@@ -140,6 +140,24 @@ def seed_transactions():
         corpus_file.add("transaction", name, encoded(call))
 
 
+def seed_queues():
+    """Add calls on the queue of wire.py's `queue`."""
+    from velocity.py.wire.values import encoded
+
+    fields = {"topic": "é", "priority": -1, "body": [1.5, {"new": "x" * 300}]}
+    calls = {
+        "put": [[["b", fields], ["é", fields]], 10**9, 0, 10**10],
+        "claim": [["default", "é"], 2, 10**9, 5, 2**62, False],
+        "change": ["a", 7, {"state": "done", "result": fields}, 0, 10**9],
+        "renew": ["a", 7, 10**9],
+        "wait": [[], 10**9],
+        "time": [],
+    }
+    for name, args in calls.items():
+        call = {"method": f"_queue_{name}", "collection": ["jobs", 1], "args": args}
+        corpus_file.add("queue", name, encoded(call))
+
+
 def seed_readers():
     """Add seeds of two documents each. documents.h describes the encoding of paths, and each target
     describes the bytes before them."""
@@ -325,6 +343,7 @@ def main():
     seed_edits()
     seed_queries()
     seed_transactions()
+    seed_queues()
     seed_readers()
     seed_programs()
     seed_wire()

@@ -14,6 +14,7 @@ from velocity._core.engine import (
     LastWriteWinsBatch,
     RemoteNames,
     is_query_call,
+    is_queue_call,
     is_transaction_call,
 )
 from velocity.py.cluster.raft.entries import CallBatch
@@ -101,6 +102,21 @@ def transaction(data):
             assert decoded(raw.channel.receive().payload).keys() & {"value", "type"}
 
 
+def queue(data):
+    """Likewise, on a queue with a held job."""
+    if not is_queue_call(data):
+        raise ValueError("the core declines the call")
+    with velocity.open() as db:
+        jobs = db.queue("jobs")
+        jobs.put_many(range(3))
+        jobs._channel.store.put([["a", {"topic": "t", "priority": 0, "body": 0}]], 0, 0, 0)
+        assert jobs._channel.store.claim(["t"], 1, 10**12, 0, 7, False)
+        with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
+            raw.greet()
+            raw.send(3, CALL, data)
+            assert decoded(raw.channel.receive().payload).keys() & {"value", "type"}
+
+
 def call(data):
     """A replica stores the fields that the call's bytes are decoded to."""
     fields, members = decoded(data)["args"][1], Members(("n1",))
@@ -134,4 +150,4 @@ def write_codec(data):
         )
 
 
-TARGETS = [frames, fast_path, mailbox, query_call, transaction, call, write_codec]
+TARGETS = [frames, fast_path, mailbox, query_call, transaction, queue, call, write_codec]

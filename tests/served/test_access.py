@@ -113,7 +113,7 @@ def is_allowed(method, role, limited, collection):
         return False
     if method.access is Access.READ or role == ADMIN:
         return True
-    return role == WRITER and (method.name == "commit" or not method.internal)
+    return role == WRITER and method.name != "load"
 
 
 @pytest.mark.parametrize("limited", [False, True])

@@ -31,6 +31,11 @@ def exercise(db, reader):
         gevent.joinall([watching, *calls], raise_error=True)
     assert watching.value == list(range(1, 21))
     db.backup("backup.vdb")
+    queue = db.queue("jobs")
+    claiming = gevent.spawn(queue.claim, wait=60)
+    gevent.sleep(0)
+    queue.put("a")
+    assert claiming.get().done()
 
 with velocity.open("data", share=True) as db:
     exercise(db, db)

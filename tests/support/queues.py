@@ -26,7 +26,7 @@ def abandon(queue):
 
 
 def outlives_lease(queue, work=None):
-    """Put and claim a job, and return it still held after `work(seconds)` has taken longer than
+    """Put and claim a job, and return it held for an hour after `work(seconds)` has taken longer than
     its lease. A stalled machine may lose any lease, so each further attempt has a longer one.
     """
     lease = 0.15
@@ -38,6 +38,6 @@ def outlives_lease(queue, work=None):
             work(1.5 * lease)
         elif other := queue.claim(wait=1.5 * lease):
             other.done()
-        if job.extend():
+        if job.extend(HOUR):
             return job
         eventually(lambda id=id: queue.cancel(id) or queue.get(id) is None)

@@ -20,6 +20,7 @@ LAYERS = (
     "index",
     "write",
     "query",
+    "queue",
     "ddl",
     "backup",
     "replay",

@@ -1088,10 +1088,14 @@ class Renewer:
     """Renews the leases of one queue, in the thread that calls `run`."""
 
     def run(
-        self, collection: CollectionBase | None = None, fd: int = -1, head: bytes = b""
+        self,
+        collection: CollectionBase | None = None,
+        fd: int = -1,
+        head: bytes = b"",
+        timeout: float = 0,
     ) -> tuple[str, int, int] | None:
         """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
-        begin with `head`.
+        begin with `head`, waiting `timeout` seconds for each reply.
 
         Return None once the renewer is stopped. Otherwise return the id, token and length of a
         lease that the caller must renew, followed by `finish`. The socket is then unusable.

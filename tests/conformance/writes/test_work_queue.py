@@ -39,7 +39,7 @@ def test_jobs_are_claimed_by_priority_and_then_in_order(store):
     for body, priority, topic in ["a0x", "b5y", "c0y", "d5x", "e0z"]:
         queue.put(body, priority=int(priority), topic=topic)
     queue.put("f", priority=-1, topic="x")
-    queue.put_many("ghi".split("h"), topic="y")
+    queue.put_many(["g", "i"], topic="y")
     assert queue.claim("z").body == "e" and queue.claim("z") is None
     assert [queue.claim(["y", "x"]).body for _ in range(3)] == ["b", "d", "a"]
     assert bodies(queue) == ["c", "g", "i", "f"]
@@ -159,6 +159,7 @@ def test_results_are_kept_and_awaited(db):
 
 def test_a_lease_is_renewed_until_its_job_is_collected(queue):
     job = outlives_lease(queue)
+    assert job.extend(0.1)
     id, job = job.id, None
     gc.collect()
     assert queue.claim(wait=DEADLINE).id == id
@@ -227,7 +228,7 @@ def test_cancel_purge_and_age(db, queue):
     assert queue.purge("a") == 0 and queue.purge() == 3 and queue.get(delayed) is None
     assert job.fail() and queue.purge() == 0 and queue.cancel(held) and counted(queue) == {}
     db.create_collection("plain")
-    db.lock("a").acquire()
+    assert db.lock("a").acquire(0)
     assert db.list_queues() == ["jobs"]
 
 
@@ -321,6 +322,9 @@ def test_a_queue_requires_its_own_atomic_collection(db, queue):
     for name, level in (("other", "eventual"), ("jobs", "quorum")):
         with pytest.raises(velocity.ConsistencyError):
             db.queue(name, consistency=level)
+    for name in ("users", "other"):
+        with pytest.raises(velocity.NotFoundError, match=f"queue '{name}'"):
+            db.queue(name, create=False)
     assert db["users"].indexes == [] and "other" not in db
     db.drop_collection("jobs")
     with pytest.raises(velocity.NotFoundError):

@@ -33,9 +33,9 @@ def test_an_expired_lock_passes_to_a_waiter_and_its_holder_cannot_release_it(scr
     db = scratch.open()
     first, second = db.lock("a", lease=HOUR), db.lock("a", lease=HOUR)
     assert (first.fence, first.lost, first.release(), first.extend()) == (None, False, False, False)
-    assert first.acquire(renew=False) and not second.acquire(wait=BRIEF) and second.locked()
-    assert db.lock("b").acquire(wait=0)
-    assert first.extend(BRIEF) and second.acquire(wait=DEADLINE) and second.fence > first.fence
+    assert first.acquire(0, renew=False) and not second.acquire(BRIEF) and second.locked()
+    assert db.lock("b").acquire(0)
+    assert first.extend(BRIEF) and second.acquire(DEADLINE) and second.fence > first.fence
     eventually(lambda: first.lost)
     assert not (first.extend() or first.release()) and first.locked()
     assert second.release() and not second.release() and not first.locked()
@@ -43,9 +43,9 @@ def test_an_expired_lock_passes_to_a_waiter_and_its_holder_cannot_release_it(scr
 
 def test_the_fence_rises_across_a_restart(durable):
     lock = durable.open().lock("a", lease=BRIEF)
-    assert lock.acquire(renew=False)
+    assert lock.acquire(0, renew=False)
     again = durable.reopen().lock("a")
-    assert again.acquire(wait=DEADLINE) and again.fence > lock.fence
+    assert again.acquire(DEADLINE) and again.fence > lock.fence
 
 
 def test_invalid_arguments(scratch):
@@ -56,4 +56,4 @@ def test_invalid_arguments(scratch):
     with pytest.raises(velocity.ConfigError, match="lease"):
         db.lock("a", lease=0)
     with pytest.raises(velocity.QueryError, match="wait"):
-        db.lock("a").acquire(wait="1")
+        db.lock("a").acquire("1")

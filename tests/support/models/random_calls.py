@@ -45,6 +45,11 @@ NOT_COMPARED = {
     "metrics": "reports timings and sizes",
     "owner": "describes the backend",
     "slow_queries": "reports timings",
+    **{
+        name: "depends on time; tests/conformance/writes/test_work_queue_model.py has a model"
+        for name in METHODS
+        if "queue" in name or name == "lock"
+    },
     "commit": "is part of the protocol; transaction sends it",
     "expire": "is part of the protocol; a cluster's leader sends it",
     "load": "is part of the protocol; copy sends it",

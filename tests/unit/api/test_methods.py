@@ -33,7 +33,12 @@ RELEASED_CALLS = {
         slow_queries stats transact _apply _backup _begin_backup _cluster _collection _config
         _create_collection _expire""",
 }
-NEWER_CALLS = {Target.COLLECTION: {"_open_cursor", "_read_cursor", "_load"}, Target.DATABASE: set()}
+NEWER_CALLS = {
+    Target.COLLECTION: """
+        _open_cursor _read_cursor _load _queue_put _queue_claim _queue_change _queue_renew
+        _queue_wait _queue_time""",
+    Target.DATABASE: "",
+}
 
 # Its clients reject any other field. A new counter belongs in Stats.extra, and a new setting must
 # be None unless it is used.
@@ -80,8 +85,8 @@ def test_a_row_describes_its_method(name):
     assert isinstance(attribute, property) == method.is_property
     assert name.startswith("__") or inspect.getdoc(getattr(HANDLES[method.target], name))
     assert method.wire is not None or not method.push_down
-    # These two reach the backend through other methods.
-    refused = method.access is Access.WRITE and name not in ("memoize", "__setitem__")
+    indirect = "memoize", "__setitem__", "queue", "lock"  # they write through other methods
+    refused = method.access is Access.WRITE and name not in indirect
     if name == "transaction":  # it calls `_intercept` itself, unless the core begins it
         assert "_intercept" in attribute.__code__.co_names
     elif (refused or method.push_down or method.traced or method.atomic) and "item__" not in name:
@@ -92,7 +97,7 @@ def test_a_row_describes_its_method(name):
 def test_the_protocol_has_exactly_the_released_calls(target):
     """A new wire name is a change of the protocol, which is made here on purpose."""
     served = {wire for wire, method in WIRE_METHODS.items() if method.target is target}
-    assert served == {*RELEASED_CALLS[target].split(), *NEWER_CALLS[target]}
+    assert served == {*RELEASED_CALLS[target].split(), *NEWER_CALLS[target].split()}
 
 
 @pytest.mark.parametrize(

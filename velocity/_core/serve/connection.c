@@ -26,13 +26,13 @@
 /* --- closing ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
+    parked_end(s, c);
     poller_remove(s->poller, c->fd, key_of(s, c));
     fork_lock();
     close(c->fd);
     atomic_set_release(&c->fd, -1);
     fork_unlock();
     if (c->mail) mail_end(c->mail);
-    parked_end(s, c);
     if (c->stage != STAGE_NEW) {
         vel_job *job = job_new(0, FRAME_ENDED, NULL, 0);
         if (job) {

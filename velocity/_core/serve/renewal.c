@@ -7,7 +7,6 @@
 #include "write/apply.h"
 
 #define SECOND ((int64_t)1000000000)
-#define REPLY_WAIT_MAX (5 * SECOND)
 #define HEAD_MAX 512u        /* bytes: enough for any collection name */
 #define FIRST_REQUEST 3u     /* lower ids are reserved */
 
@@ -157,9 +156,8 @@ static renewal_outcome renew_remotely(renewal_target *t, const lease_copy *lease
     *list = TAG_LIST32;
     store_u32(list + 1, (uint32_t)(p - list - 5));
     if (++t->request < FIRST_REQUEST) t->request = FIRST_REQUEST;
-    int64_t wait = lease->length / 3 < REPLY_WAIT_MAX ? lease->length / 3 : REPLY_WAIT_MAX;
     int64_t size = frame_exchange(t->fd, t->request, FRAME_CALL, payload, (size_t)(p - payload),
-                                  (int)(wait / 1000000) + 1, &spin, reply, sizeof reply);
+                                  t->timeout_ms, &spin, reply, sizeof reply);
     frame_write_head(head, SIZE, t->request, FRAME_RESULT, false);
     if (size != FRAME_HEAD + SIZE || memcmp(reply, head, FRAME_HEAD) ||
         memcmp(reply + FRAME_HEAD, RESULT_HEAD, RESULT_HEAD_SIZE))

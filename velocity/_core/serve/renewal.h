@@ -44,6 +44,7 @@ typedef struct {
     vel_engine *e;
     vel_collection *c;
     int fd;               /* -1: none */
+    int timeout_ms;       /* for a reply */
     uint32_t request;     /* the id of the last request on it */
     const uint8_t *head;  /* the payload of a renewal, up to its arguments */
     size_t head_size;

@@ -393,6 +393,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         max_attempts: int | None = 5,
         keep: float | timedelta | None = 0,
         consistency: Consistency | str | None = None,
+        create: bool = True,
     ) -> AsyncQueue:
         """Return a job queue, and create it if it does not exist. See `VelocityDB.queue`."""
         queue = await self._runner.wait(
@@ -402,6 +403,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             max_attempts=max_attempts,
             keep=keep,
             consistency=consistency,
+            create=create,
         )
         return AsyncQueue(queue, self._runner, self._handle(queue.jobs))
 

@@ -473,6 +473,7 @@ class VelocityDB:
         max_attempts: int | None = 5,
         keep: float | timedelta | None = 0,
         consistency: Consistency | str | None = None,
+        create: bool = True,
     ) -> Queue:
         """Return a job queue, and create it if it does not exist.
 
@@ -485,15 +486,17 @@ class VelocityDB:
             max_attempts: The number of attempts after which a job is dead. None means no limit.
             keep: Seconds for which a done job stays, with its result. None keeps it forever.
             consistency: The consistency level of a new queue. None selects `"strong"`.
+            create: Create the queue if it does not exist.
 
         Raises:
+            NotFoundError: The queue does not exist, and `create` is False.
             ConfigError: An argument is invalid, the name is that of another collection with
                 documents, or the database evicts documents.
             ConsistencyError: The level is `"eventual"`, or differs from that of the existing queue.
         """
         from velocity.py.api.queue.catalog import open_queue
 
-        return open_queue(self, name, lease, max_attempts, keep, consistency)
+        return open_queue(self, name, lease, max_attempts, keep, consistency, create)
 
     def list_queues(self) -> list[str]:
         """Return the names of all queues, sorted."""

@@ -43,8 +43,8 @@ def from_url(url: str, **settings: Any) -> VelocityDB:
     | `velocity://?socket=/run/app.sock` | `connect("unix:/run/app.sock")` |
     | `mongodb://HOST/DATABASE`, or another scheme | `connect(url)` |
 
-    Parameters such as `?sync_writes=true&timeout=10` are arguments of `open` or `connect`. TLS takes
-    the paths `tls_ca`, `tls_cert` and `tls_key`. Percent-encode `%`, `?`, `#` and `&` in paths.
+    Parameters such as `?sync_writes=true&timeout=10` are arguments of `open` or `connect`. TLS
+    takes the paths `tls_ca`, `tls_cert` and `tls_key`. Percent-encode `%`, `?`, `#` and `&`.
 
     Args:
         url: The URL.

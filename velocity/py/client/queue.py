@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.api.queue.calls import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
+from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.pool import silence_for
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
@@ -32,8 +33,6 @@ class RemoteJobStore(EncodedJobStore):
         self.wait_slice = min(self.wait_slice, SLICE_SHARE * silence_for(self._pool.timeout))
         # Renewals never wait for a connection, and under gevent share none with the greenlets.
         self._renewals = self._pool.separate()
-        if not self._pool.encrypted:
-            self._renewals.keep(self._renewals.take())
 
     def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
         payload = self._encode[verb](args, NO_KEYWORDS)
@@ -54,6 +53,10 @@ class RemoteJobStore(EncodedJobStore):
     def wait(self, topics: Sequence[str], duration: int) -> int:
         return self._read("wait", topics, duration)
 
+    def prepare_renewals(self) -> None:
+        if not self._pool.encrypted:  # the core does not implement TLS
+            self._renewals.keep(self._renewals.take())
+
     def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
         try:
             connection = None if self._pool.encrypted else self._renewals.take_idle()
@@ -63,7 +66,9 @@ class RemoteJobStore(EncodedJobStore):
             return renewer.run()
         head = self._encode["renew"]((), NO_KEYWORDS).removesuffix(encode_value([]))
         try:
-            return renewer.run(None, connection.socket.fileno(), head)
+            return renewer.run(
+                None, connection.socket.fileno(), head, max(connection.silence, SILENCE)
+            )
         finally:
             connection.close()
 

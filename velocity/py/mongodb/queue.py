@@ -28,7 +28,7 @@ class MongoJobStore(JobStore):
         return time.monotonic_ns() + offset
 
     def _offset(self) -> int:
-        """Return the offset that is closest to the local clock's, among those that a call allows."""
+        """Return the local clock's offset, limited to the range that a reply allows."""
         before = time.monotonic_ns()
         with self._connection.call():
             reported = self._connection.client.admin.command("hello")["localTime"]

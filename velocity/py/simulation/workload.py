@@ -22,6 +22,8 @@ EXEMPT = {
     "open_cursor": "a step of cursor",
     "read_cursor": "a step of cursor",
     "commit": "a step of transaction",
+    **dict.fromkeys(["queue", "lock", "list_queues"], "it uses threads, and calls that are drawn"),
+    **{name: "a step of queue" for name in METHODS if name.startswith("queue_")},
     "validate": "a step of transaction",
     "read_backup": "a step of backup",
     "backup": "only reads, and writes a file; snapshots use it",

@@ -17,7 +17,7 @@ cdef extern from "serve/renewal.h" nogil:
     ctypedef struct renewal_target:
         vel_engine *e
         vel_collection *c
-        int fd
+        int fd, timeout_ms
         uint32_t request
         const uint8_t *head
         size_t head_size
@@ -51,9 +51,10 @@ cdef class Renewer:
         if self.generation == fork_generation:
             renewer_close(&self.r)
 
-    def run(self, CollectionBase collection=None, int fd=-1, bytes head not None=b""):
+    def run(self, CollectionBase collection=None, int fd=-1, bytes head not None=b"",
+            double timeout=0):
         """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
-        begin with `head`.
+        begin with `head`, waiting `timeout` seconds for each reply.
 
         Return None once the renewer is stopped. Otherwise return the id, token and length of a
         lease that the caller must renew, followed by `finish`. The socket is then unusable.
@@ -64,6 +65,7 @@ cdef class Renewer:
         if collection is not None:
             target.e, target.c = collection.e, collection.c
         target.fd, target.head, target.head_size = fd, head, len(head)
+        target.timeout_ms = <int>(1000 * timeout)
         target.request = 1 << 31  # far from the ids that the connection has used
         with nogil:
             failed = renewer_run(&self.r, &target)

@@ -11,7 +11,7 @@ from velocity.py.api.queue.arguments import SECONDS_MIN, duration, integer
 from velocity.py.api.queue.channel import Channel
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.store import ORDER, TIMED
-from velocity.py.config.settings import consistency_setting
+from velocity.py.config.settings import consistency_setting, flag_setting
 from velocity.py.records.enums import Consistency
 
 if TYPE_CHECKING:
@@ -28,13 +28,19 @@ INDEXES: dict[str, tuple[list[str], dict[str, Any] | None]] = {
 
 
 def open_queue(
-    db: VelocityDB, name: str, lease: Any, max_attempts: Any, keep: Any, consistency: Any
+    db: VelocityDB,
+    name: str,
+    lease: Any,
+    max_attempts: Any = None,
+    keep: Any = 0,
+    consistency: Any = None,
+    create: bool = True,
 ) -> Queue:
     lease = duration("lease", lease, SECONDS_MIN, ConfigError)
     most = 0 if max_attempts is None else integer("max_attempts", max_attempts, 1, ConfigError)
     keep = math.inf if keep is None else duration("keep", keep, 0, ConfigError)
     level = None if consistency is None else consistency_setting("consistency", consistency)
-    channel = _channel(db, name, level)
+    channel = _channel(db, name, level, flag_setting("create", create))
     return Queue(channel, db.collection(name), lease, most, keep)
 
 
@@ -47,11 +53,13 @@ def list_queues(db: VelocityDB) -> list[str]:
     return names
 
 
-def _channel(db: VelocityDB, name: str, level: Consistency | None) -> Channel:
+def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> Channel:
     _reject_eventual(name, level)
     try:
         jobs = db._handle(name)
     except NotFoundError:
+        if not create:
+            raise _not_found(name) from None
         _reject_cache(db)
         db.create_collection(
             name, consistency=level or Consistency.STRONG, if_not_exists=True, shard=False
@@ -62,12 +70,21 @@ def _channel(db: VelocityDB, name: str, level: Consistency | None) -> Channel:
     known = db._queues.get(name)
     if known is None or known.jobs._number != jobs._number:
         _reject_eventual(name, jobs.consistency)
-        _create_indexes(db, jobs)
+        if _missing_indexes(jobs):
+            if not create:
+                raise _not_found(name)
+            _create_indexes(db, jobs)
         channel = Channel(db, jobs)
+        if create:  # already now, because a handshake needs the owner's GIL
+            channel.store.prepare_renewals()
         with db._handles_lock:
             if db._queues.get(name) is known:
                 db._queues[name] = channel
     return db._queues[name]
+
+
+def _not_found(name: str) -> NotFoundError:
+    return NotFoundError(f"queue {name!r} does not exist")
 
 
 def _reject_eventual(name: str, level: Consistency | None) -> None:
@@ -92,8 +109,6 @@ def _missing_indexes(jobs: Collection) -> list[str]:
 
 
 def _create_indexes(db: VelocityDB, jobs: Collection) -> None:
-    if not _missing_indexes(jobs):
-        return
     _reject_cache(db)
     # In this order: another process puts its first job after it has created the indexes.
     has_documents, missing = len(jobs) > 0, _missing_indexes(jobs)

@@ -59,7 +59,6 @@ class Channel:
         self.db, self.jobs = weakref.ref(db), jobs
         self._lock, self._closed = native_lock(), False
         self._reset()
-        self._store = jobs._job_store()  # connects now: a handshake needs the owner's GIL
         reset_on_fork(self, Channel._reset)
 
     _store: JobStore | None
@@ -78,8 +77,9 @@ class Channel:
     def store(self) -> JobStore:
         detect_fork()
         if (store := self._store) is None:
-            self._check_open()
-            self._store = store = self.jobs._job_store()
+            with self._lock:
+                self._check_open()
+                self._store = store = self._store or self.jobs._job_store()
         return store
 
     def renewer(self) -> Renewer:
@@ -87,6 +87,7 @@ class Channel:
         store = self.store
         if (renewer := self._renewer) is not None:
             return renewer
+        store.prepare_renewals()
         with self._lock:
             self._check_open()
             if self._renewer is None:

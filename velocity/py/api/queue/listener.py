@@ -41,8 +41,8 @@ class _Pipe:
     def _fill(self) -> None:
         with self._lock:
             if self.readable >= 0:
-                os.write(self._writable, b"\0")
                 self._empty.clear()
+                os.write(self._writable, b"\0")
 
     def _after_claim(self, topics: Sequence[str], took_all: bool) -> None:
         if self._empty.is_set() or (topics and self._topics and {*topics}.isdisjoint(self._topics)):

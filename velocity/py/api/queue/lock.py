@@ -86,7 +86,7 @@ class Lock:
         return bool(self._acquire(wait, renew))
 
     def _locks(self) -> Queue:
-        return open_queue(self._db, LOCKS, self._lease, None, 0, None)
+        return open_queue(self._db, LOCKS, self._lease)
 
     def _acquire(
         self, wait: Seconds | None, renew: bool, limits: Limits | None = None

@@ -209,6 +209,9 @@ class JobStore:
 
     # --- for the thread that renews leases ---
 
+    def prepare_renewals(self) -> None:
+        """Open what the renewals use."""
+
     def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
         """Call Renewer.run, with the means to renew leases in the core if there are any."""
         return renewer.run()
