@@ -61,3 +61,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the write-ahead log is garbage"
           description: "Compaction is not keeping up. See the compaction check in `velocity status`."
+      - alert: VelocityQueueIsBehind
+        expr: velocity_queue_oldest_age_seconds > 600
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: a job in {{ $labels.queue }} has been ready for {{ $value | humanizeDuration }}"
+          description: "Run `velocity queue show` to find the topic, and start more workers for it."
+      - alert: VelocityQueueHasDeadJobs
+        expr: velocity_queue_jobs{state="dead"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: dead jobs in {{ $labels.queue }}: {{ $value }}"
+          description: "Run `velocity queue dead` for their errors, then revive or cancel them."
+      - alert: VelocityQueueIsUnreadable
+        expr: velocity_queue_readable == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: queue {{ $labels.queue }} cannot be read"
+          description: "Run `velocity queue` for the cause."

@@ -83,3 +83,35 @@ tests:
             exp_annotations:
               summary: "b: health check replica_lag reports a warning"
               description: "Run `velocity status` or read the log output for the cause and the remedy."
+  - name: queues
+    interval: 1m
+    input_series:
+      - {series: 'velocity_queue_oldest_age_seconds{instance="a", queue="emails"}', values: "900x10"}
+      - {series: 'velocity_queue_oldest_age_seconds{instance="a", queue="reports"}', values: "30x10"}
+      - {series: 'velocity_queue_jobs{instance="a", queue="emails", state="ready"}', values: "7x10"}
+      - {series: 'velocity_queue_jobs{instance="a", queue="emails", state="dead"}', values: "0x10"}
+      - {series: 'velocity_queue_jobs{instance="a", queue="reports", state="dead"}', values: "2x10"}
+      - {series: 'velocity_queue_readable{instance="a", queue="emails"}', values: "1x10"}
+      - {series: 'velocity_queue_readable{instance="a", queue="imports"}', values: "0x10"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VelocityQueueIsBehind
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a, queue: emails}
+            exp_annotations:
+              summary: "a: a job in emails has been ready for 15m 0s"
+              description: "Run `velocity queue show` to find the topic, and start more workers for it."
+      - eval_time: 6m
+        alertname: VelocityQueueHasDeadJobs
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a, queue: reports, state: dead}
+            exp_annotations:
+              summary: "a: dead jobs in reports: 2"
+              description: "Run `velocity queue dead` for their errors, then revive or cancel them."
+      - eval_time: 6m
+        alertname: VelocityQueueIsUnreadable
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a, queue: imports}
+            exp_annotations:
+              summary: "a: queue imports cannot be read"
+              description: "Run `velocity queue` for the cause."

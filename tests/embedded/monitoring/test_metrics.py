@@ -76,6 +76,7 @@ def test_alert_rules_and_dashboard_use_existing_metrics(registry, tmp_path):
     with velocity.open(tmp_path / "data") as db:
         registry.register(db.metrics())
         db.create_collection("users").put("a", {})
+        db.queue("emails")
         there = {sample.name for metric in registry.collect() for sample in metric.samples}
     files = [DOCS / "alerts.yml", DOCS / "grafana.json"]
     used = {name for file in files for name in re.findall(r"velocity_\w+", file.read_text())}

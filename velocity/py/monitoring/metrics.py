@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import TIME_BOUNDS
 from velocity._core.errors import ConfigError, VelocityError
 from velocity.py.monitoring.measured import health_and_figures
+from velocity.py.monitoring.queues import STATES, describe_queues
 from velocity.py.records.results import Level, level_of
 from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
@@ -128,6 +129,34 @@ class Metrics:
             yield self._shards(numbers["shard_documents"])
         if calls:
             yield from self._calls(calls)
+        # During an outage, reading the queues would delay the scrape by a timeout.
+        if figures and level_of(health.checks.get("cluster", "ok")) is not Level.ERROR:
+            yield from self._queues(db)
+
+    def _queues(self, db: Any) -> Iterator[Any]:
+        try:
+            queues = describe_queues(db, db.list_queues())
+        except VelocityError:  # concurrently closed, or unavailable
+            return
+        if not queues:
+            return
+        gauge = self._families.GaugeMetricFamily
+        readable = gauge(
+            "velocity_queue_readable", "1 if the queue could be read, else 0.", labels=["queue"]
+        )
+        jobs = gauge("velocity_queue_jobs", "Number of jobs, by state.", labels=["queue", "state"])
+        age = gauge(
+            "velocity_queue_oldest_age_seconds",
+            "Seconds for which the oldest ready job has been ready. 0 if no job is ready.",
+            labels=["queue"],
+        )
+        for queue in queues:
+            readable.add_metric([queue["name"]], "error" not in queue)
+            if "error" not in queue:
+                for state in STATES:
+                    jobs.add_metric([queue["name"], state], queue[state])
+                age.add_metric([queue["name"]], queue["oldest_age"])
+        yield from (readable, jobs, age)
 
     def _shards(self, documents: Mapping[str, int]) -> Any:
         stored = self._families.GaugeMetricFamily(

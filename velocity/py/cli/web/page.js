@@ -112,7 +112,8 @@ function drawRows(section, rows) {
   byId(section).hidden = !rows.length;
   byId(section).querySelector("tbody").replaceChildren(...rows.map((cells) => {
     const row = make("tr");
-    row.append(...cells.map(([text, className]) => make("td", text, className)));
+    row.append(...cells.map(([text, className, colSpan]) =>
+      Object.assign(make("td", text, className), colSpan && {colSpan})));
     return row;
   }));
 }
@@ -151,6 +152,21 @@ function drawSlow(queries) {
                 make("pre", `${each.collection}.${each.call}(${each.query})${sorted}`));
     return item;
   }));
+}
+
+// --- queues --------------------------------------------------------------------------------------
+
+function age(seconds) {
+  const [length, unit] = [[86400, "d"], [3600, "h"], [60, "min"]].find(([each]) => seconds >= each) || [1, "s"];
+  return `${(seconds / length).toFixed(1)} ${unit}`;
+}
+
+function drawQueues(queues) {
+  drawRows("queues", queues.map((each) => each.error ? [[each.name], [each.error, "error", 6]] : [
+    [each.name],
+    ...[each.delayed, each.ready, each.held, each.done].map((jobs) => [count(jobs), "number"]),
+    [count(each.dead), each.dead ? "number error" : "number"],
+    [each.ready ? age(each.oldest_age) : "", "number"]]));
 }
 
 // --- collections and documents -------------------------------------------------------------------
@@ -224,7 +240,8 @@ let refreshTimer;
 
 async function refresh() {
   try {
-    const listed = fetchJson("collections").catch(() => null);  // fails in a cluster without a quorum
+    // These two fail in a cluster without a quorum.
+    const listed = Promise.all(["collections", "queues"].map((path) => fetchJson(path).catch(() => null)));
     const [stats, health, calls, slow, members] = await Promise.all([
       // A role that is limited to collections may not read the statistics.
       fetchJson("stats", {}, null), fetchJson("health"), fetchJson("calls", {}, {}),
@@ -236,8 +253,9 @@ async function refresh() {
     drawCalls(calls);
     drawSlow(slow);
     drawCluster(members);
-    const collections = await listed;
+    const [collections, queues] = await listed;
     if (collections) drawCollections(collections);
+    drawQueues(queues || []);
     openCollection();
   } catch (error) {
     byId("health").textContent = byId("sign-in").hidden ? `Refresh failed: ${error.message}` : "";

@@ -20,6 +20,7 @@ from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.collections import describe_collection
 from velocity.py.cli.data.documents import with_metadata
 from velocity.py.config.access import Role
+from velocity.py.monitoring.queues import describe_queues
 from velocity.py.runtime.aliases import with_aliases
 from velocity.py.server.guard import hiding_names, visible_collections, visible_health
 from velocity.py.server.permissions import Permissions
@@ -94,6 +95,10 @@ def _collections(db: VelocityDB, parameters: Parameters, permissions: Permission
     return _json([describe_collection(db.collection(name)) for name in names])
 
 
+def _queues(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
+    return _json(describe_queues(db, visible_collections(permissions, db.list_queues())))
+
+
 def _integer(parameters: Parameters, name: str, default: int) -> int:
     text = parameters.get(name, "") or str(default)
     if not (text.isascii() and text.isdigit() and len(text) < 10):
@@ -134,10 +139,11 @@ ROUTES: dict[str, Callable[[VelocityDB, Parameters, Permissions], Response]] = {
     "/slow-queries": _slow_queries,
     "/cluster": _cluster,
     "/collections": _collections,
+    "/queues": _queues,
     "/documents": _documents,
 }
 # These serve roles that are limited to collections. The others require one on the entire database.
-_FOR_ANY_ROLE = {"/health", "/cluster", "/collections", "/documents"}
+_FOR_ANY_ROLE = {"/health", "/cluster", "/collections", "/queues", "/documents"}
 
 
 def respond(
