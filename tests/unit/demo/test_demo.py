@@ -1,19 +1,21 @@
-"""The demo: traces, job distribution, latencies, a full run with its kill, and failing checks."""
+"""The demo: traces, latencies, a full run with its kill, and failing checks."""
 
 from __future__ import annotations
 
 import gzip
 import re
+import threading
 
 import pytest
 
 import velocity
+from support.queues import HOUR, abandon
 from velocity.py.cli import main
 from velocity.py.demo.jobs import TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult
-from velocity.py.demo.worker import CONTESTED, candidates_of, shares
+from velocity.py.demo.worker import Executor
 
 TRACE = """\
 ; Version: 2.2
@@ -29,8 +31,7 @@ def test_synthetic_jobs_are_deterministic():
     jobs = list(synthetic_jobs(50))
     assert jobs == list(synthetic_jobs(50))
     assert jobs == list(synthetic_jobs(80))[:50]
-    assert len({id for id, _ in jobs}) == 50
-    assert all(fields["state"] == "waiting" for _, fields in jobs)
+    assert [job["number"] for job in jobs] == list(range(1, 51))
 
 
 @pytest.mark.parametrize("pack", [bytes, gzip.compress], ids=["plain", "gzip"])
@@ -38,11 +39,11 @@ def test_trace_is_parsed(pack, tmp_path):
     path = tmp_path / "trace.swf"
     path.write_bytes(pack(TRACE.encode()))
     problems = []
-    jobs = dict(trace_jobs(str(path), problems.append))
-    assert list(jobs) == ["job-00000001", "job-00000002", "job-00000003"]
-    assert jobs["job-00000001"] == {
+    jobs = list(trace_jobs(str(path), problems.append))
+    assert [job["number"] for job in jobs] == [1, 2, 3]
+    assert jobs[0] == {
         "number": 1, "submit_time": 0, "run_time": 10, "processors": 2, "user": 7, "group": 3,
-        "queue": 1, "state": "waiting", "executor": None, "attempt": 0,
+        "queue": 1,
     }  # fmt: skip
     assert problems == []
 
@@ -68,16 +69,6 @@ def test_unreadable_trace_raises(content, tmp_path):
         path.write_bytes(content)
     with pytest.raises(TraceError, match=r"trace\.swf"):
         list(trace_jobs(str(path), lambda text: None))
-
-
-def test_shares_are_disjoint_except_for_contested_jobs():
-    waiting = [(f"j{n}", 0) for n in range(1000)]
-    lists = shares(waiting, 4)
-    contested = set(waiting[::CONTESTED])
-    assert all(contested <= set(own) for own in lists)
-    rest = [candidate for own in lists for candidate in own if candidate not in contested]
-    assert sorted(rest) == sorted(set(waiting) - contested)
-    assert max(map(len, lists)) - min(map(len, lists)) < 30
 
 
 def test_percentiles_are_accurate_to_three_percent():
@@ -108,7 +99,7 @@ def test_full_run(mode, tmp_path, capfd):
     assert "FAILED" not in out
     assert re.search(r"claim latency +p50 [\d.,]+ µs, p99 [\d.,]+ µs", out)
     with velocity.open(keep) as db:
-        assert db["jobs"].count({"state": "done"}) == 3000
+        assert db.queue("jobs").counts()["done"] == 3000
         assert len(db["runs"]) == 3000
 
 
@@ -142,15 +133,11 @@ def proved(tmp_path):
 
     def prove_after(change):
         with velocity.open(tmp_path / "d", storage_mode="persistent") as db:
-            for name in ("jobs", "runs"):
-                db.create_collection(name)
-            run = {"executor": "w", "attempt": 1}
+            queue = db.queue("jobs", lease=HOUR, keep=None)
+            db.create_collection("runs")
             for number in range(4):
-                fields = {"number": number, "state": "waiting", "executor": None, "attempt": 0}
-                db["jobs"].insert(f"j{number}", fields)
-                db["jobs"].update(f"j{number}", {**run, "state": "running"})
-                db["jobs"].update(f"j{number}", {"state": "done"})
-                db["runs"].insert(f"j{number}", run)
+                queue.put({"number": number}, id=f"j{number}")
+                Executor(db, queue, "w", None).finish(queue.claim())
             change(db)
         numbers = {f"j{number}": number for number in range(4)}
         result = WorkerResult(done=2), WorkerResult(done_before=2)
@@ -167,14 +154,14 @@ def test_checks_pass_on_a_correct_run(proved):
 
 FAULTS = {
     "lost": (lambda db: db.delete("jobs", "j1"), "j1 is missing"),
-    "altered": (lambda db: db.put("jobs", "j1", {**db["jobs"]["j1"].fields, "number": 9}), "9"),
+    "altered": (lambda db: db.update("jobs", "j1", {"body": {"number": 9}}), "number 9"),
     "more": (lambda db: db.put("jobs", "x", db["jobs"]["j1"].fields), "x was never loaded"),
-    "not done": (lambda db: db.update("jobs", "j1", {"state": "running"}), "j1 is running"),
+    "not done": (lambda db: db.update("jobs", "j1", {"state": "held"}), "j1 is held"),
     "no run": (lambda db: db.delete("runs", "j1"), "j1 is done but has no run"),
     "ran twice": (lambda db: db.update("runs", "j1", {"attempt": 1}), "j1 ran 2 times"),
-    "another ran it": (lambda db: db.update("jobs", "j1", {"executor": "v"}), "by v but run by w"),
+    "another ran it": (lambda db: db.update("jobs", "j1", {"result": "v"}), "by v but run by w"),
     "ran for no job": (lambda db: db.put("runs", "x", {}), "x has a run but no job"),
-    "version": (lambda db: db.update("jobs", "j1", {}), "j1 has version 4 after 1 attempts"),
+    "stale claim": (lambda db: db.update("jobs", "j1", {"attempts": 2}), "in attempt 1 of 2"),
 }
 
 
@@ -187,11 +174,15 @@ def test_checks_detect_each_fault(name, proved):
     assert any(line.startswith("FAILED") for line in proof.lines)
 
 
-def test_abandoned_claims_are_requeued():
+def test_only_the_latest_claim_of_a_job_records_a_run():
     with velocity.open() as db:
-        jobs = db.create_collection("jobs")
-        jobs.insert("a", {"state": "running", "executor": "dead", "attempt": 1})
-        jobs.insert("b", {"state": "waiting", "executor": None, "attempt": 0})
-        jobs.insert("c", {"state": "done", "executor": "dead", "attempt": 1})
-        assert candidates_of(db) == ([("a", 1), ("b", 0)], 1, 1)
-        assert jobs["a"].fields == {"state": "waiting", "executor": None, "attempt": 1}
+        queue, runs = db.queue("jobs", lease=HOUR), db.create_collection("runs")
+        id, permit = queue.put({}), threading.Semaphore(1)
+        late, other = (Executor(db, queue, name, permit) for name in ("late", "other"))
+        late.finish(abandon(queue))
+        assert (late.done, late.lost, len(runs)) == (0, 1, 0)
+        assert permit.acquire(blocking=False)  # the failed finish has not used it up
+        permit.release()
+        other.run()
+        assert (other.done, other.requeued, other.error) == (1, 1, None)
+        assert runs[id].fields == {"executor": "other", "attempt": 2}

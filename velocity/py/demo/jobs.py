@@ -25,28 +25,20 @@ COLUMNS = {
 }
 COLUMN_COUNT = 18
 
-Job = tuple[str, dict[str, Any]]
+Body = dict[str, Any]
 
 
 class TraceError(Exception):
     """The trace is unreadable or unusable."""
 
 
-def job_id(number: int) -> str:
-    return f"job-{number:08}"
-
-
-def _waiting(fields: dict[str, Any]) -> dict[str, Any]:
-    return {**fields, "state": "waiting", "executor": None, "attempt": 0}
-
-
-def synthetic_jobs(count: int) -> Iterator[Job]:
+def synthetic_jobs(count: int) -> Iterator[Body]:
     """Generate synthetic jobs, deterministically."""
     chance = random.Random(SEED).random
     submit_time = 0.0
     for number in range(1, count + 1):
         submit_time += 14 * chance()
-        fields = {
+        yield {
             "number": number,
             "submit_time": int(submit_time),
             "run_time": int(10 ** (5 * chance())),  # one second to about a day
@@ -55,10 +47,9 @@ def synthetic_jobs(count: int) -> Iterator[Job]:
             "group": int(20 * chance()),
             "queue": QUEUES[int(4 * chance())],
         }
-        yield job_id(number), _waiting(fields)
 
 
-def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
+def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Body]:
     """Read the jobs of a trace, plain or gzipped. Invalid lines are passed to `report`.
 
     Raises TraceError if the file cannot be read.
@@ -77,7 +68,7 @@ def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Job]:
                     report(f"{path}:{line_number}: {error}")
                     continue
                 seen.add(fields["number"])
-                yield job_id(fields["number"]), _waiting(fields)
+                yield fields
     except (OSError, EOFError, zlib.error) as error:
         raise TraceError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
 
@@ -88,7 +79,7 @@ def _open(path: str) -> io.BufferedIOBase:
     return gzip.open(path) if compressed else open(path, "rb")
 
 
-def _parse(line: bytes) -> dict[str, Any]:
+def _parse(line: bytes) -> Body:
     columns = line.split()
     if len(columns) != COLUMN_COUNT:
         raise ValueError(f"expected {COLUMN_COUNT} columns, got {len(columns)}")

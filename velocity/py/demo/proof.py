@@ -43,7 +43,7 @@ def prove(
     total = len(numbers)
     proof.check(f"none of the {total:,} jobs was lost or altered", list(_lost(jobs, numbers)))
     proof.check(f"each of the {total:,} jobs ran exactly once", list(_not_once(jobs, runs)))
-    proof.check("each job's version matches its number of claims", list(_versions(jobs)))
+    proof.check("each run belongs to its job's latest claim", list(_stale(jobs, runs)))
     _acknowledged(proof, mode, first, second)
     checks = without_aliases(health.checks)
     failed_checks = [f"{check}: {text}" for check, text in checks.items() if text != "ok"]
@@ -57,8 +57,8 @@ def _lost(jobs: dict[str, Document], numbers: dict[str, int]) -> Iterator[str]:
     for id, number in numbers.items():
         if id not in jobs:
             yield f"{id} is missing"
-        elif jobs[id]["number"] != number:
-            yield f"{id} has number {jobs[id]['number']}, expected {number}"
+        elif (found := jobs[id]["body"]["number"]) != number:
+            yield f"{id} has number {found}, expected {number}"
     yield from (f"{id} was never loaded" for id in jobs.keys() - numbers.keys())
 
 
@@ -75,16 +75,16 @@ def _not_once(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[
             yield f"{id} is done but has no run"
         elif run.version != 1:
             yield f"{id} ran {run.version} times"
-        elif (run["executor"], run["attempt"]) != (job["executor"], job["attempt"]):
-            yield f"{id} was finished by {job['executor']} but run by {run['executor']}"
+        elif run["executor"] != job["result"]:
+            yield f"{id} was finished by {job['result']} but run by {run['executor']}"
     yield from (f"{id} has a run but no job" for id in runs.keys() - jobs.keys())
 
 
-def _versions(jobs: dict[str, Document]) -> Iterator[str]:
-    """Check versions: 1 for the load, plus 2 per attempt (the claim, then requeue or finish)."""
-    for id, job in jobs.items():
-        if job.version != 1 + 2 * job["attempt"]:
-            yield f"{id} has version {job.version} after {job['attempt']} attempts"
+def _stale(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[str]:
+    """Report runs that were recorded by an executor whose job was claimed again."""
+    for id, run in runs.items():
+        if id in jobs and run["attempt"] != (attempts := jobs[id]["attempts"]):
+            yield f"{id} was run in attempt {run['attempt']} of {attempts}"
 
 
 def _acknowledged(proof: Proof, mode: str, first: WorkerResult, second: WorkerResult) -> None:

@@ -15,8 +15,8 @@ class WorkerResult:
     """The last report of one worker process. Sizes are in bytes."""
 
     done: int = 0
-    lost: int = 0  # compare-and-swaps that another thread won
-    requeued: int = 0  # jobs requeued because a killed process had claimed them
+    lost: int = 0  # leases that expired before the job was done
+    requeued: int = 0  # jobs that it finished after an earlier claim's lease had expired
     done_before: int = 0  # jobs already done when it opened the database
     open_seconds: float = 0.0  # from process start to the first claim
     seconds: float = 0.0  # since the first claim
@@ -65,7 +65,7 @@ def print_table(total: int, load_seconds: float, first: WorkerResult, second: Wo
         ("claim and finish throughput", f"{done / seconds:,.0f} jobs/s"),
         ("claim latency", _latency(claims)),
         ("finish latency", _latency(finishes)),
-        ("claim conflicts", f"{first.lost + second.lost:,}"),
+        ("leases lost by live workers", f"{first.lost + second.lost:,}"),
         ("recovery time", f"{second.open_seconds:.2f} s, including process startup"),
         ("jobs requeued after the kill", f"{second.requeued:,}"),
         ("database memory", f"{second.memory / MEGABYTE:,.1f} MiB"),

@@ -17,7 +17,7 @@ from typing import Any
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
-from velocity.py.demo.jobs import Job, TraceError, synthetic_jobs, trace_jobs
+from velocity.py.demo.jobs import Body, TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult, facts_of, print_table
@@ -60,10 +60,10 @@ class Demo:
 
     def _run(self, directory: str) -> int:
         jobs = self._make_jobs()
-        numbers = {id: fields["number"] for id, fields in jobs}  # expected by `prove`
         start = time.perf_counter()
-        self._load(directory, jobs)
+        ids = self._load(directory, jobs)
         load_seconds = time.perf_counter() - start
+        numbers = {id: body["number"] for id, body in zip(ids, jobs, strict=True)}
         total = len(numbers)
         print(f"loaded {total:,} jobs into {directory} ({self._mode} mode) in {load_seconds:.2f} s")
         try:
@@ -87,7 +87,7 @@ class Demo:
             print(f"kept the database in {directory}")
         return 0 if proof.holds else 1
 
-    def _make_jobs(self) -> list[Job]:
+    def _make_jobs(self) -> list[Body]:
         if self._trace is None:
             return list(synthetic_jobs(self._jobs or 0))
         jobs = list(islice(trace_jobs(self._trace, self._bad_line), self._jobs))
@@ -102,12 +102,13 @@ class Demo:
         if self._bad_lines <= BAD_LINES_SHOWN:
             print(f"skipped: {text}", file=sys.stderr)
 
-    def _load(self, directory: str, jobs: list[Job]) -> None:
+    def _load(self, directory: str, jobs: list[Body]) -> list[str]:
+        """Put the jobs into the queue, and return their ids."""
         with VelocityDB(Config(directory, storage_mode=self._mode)) as db:
-            collection = db.create_collection("jobs")
+            queue = db.queue("jobs")
             db.create_collection("runs")
-            for at in range(0, len(jobs), BATCH):
-                collection.insert_many(jobs[at : at + BATCH])
+            batches = (jobs[at : at + BATCH] for at in range(0, len(jobs), BATCH))
+            return [id for batch in batches for id in queue.put_many(batch)]
 
     def _work(self, directory: str, number: int, total: int, kill_at: int | None) -> WorkerResult:
         """Run a worker process to completion, or kill it once `kill_at` jobs are done."""
@@ -161,10 +162,10 @@ class Demo:
     def _record_report(result: WorkerResult, message: dict[str, Any], seconds: float) -> None:
         if message["kind"] == "ready":
             result.open_seconds = seconds
-            result.requeued = message["requeued"]
             result.done_before = message["done_before"]
             return
         result.done, result.lost = message["done"], message["lost"]
+        result.requeued = message["requeued"]
         result.claims = Latencies.from_plain(message["claims"])
         result.finishes = Latencies.from_plain(message["finishes"])
         result.seconds = message["seconds"]

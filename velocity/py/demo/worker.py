@@ -1,8 +1,7 @@
 """The worker process: owns the database and runs threads that claim and finish jobs.
 
-A claim is a compare-and-swap from waiting to running. A finish is one transaction that moves the
-job from running to done, if this thread still holds the claim, and records the run. So a finished
-job has exactly one run, regardless of when the process is killed.
+A finish is one transaction that records the run and completes the job, and it commits only while
+the lease lasts. So a finished job has exactly one run, regardless of when the process is killed.
 
 Progress is reported to the parent as JSON lines on standard output.
 
@@ -20,130 +19,93 @@ import threading
 import time
 from typing import Any
 
-from velocity.py.api.collection import Collection
+from velocity._core.errors import ConflictError
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.queue import Queue
 from velocity.py.config.settings import Config
 from velocity.py.demo.latency import Latencies
-from velocity.py.records.operation import BatchOperation
-from velocity.py.records.results import Compare
 
 REPORT_INTERVAL = 0.02  # seconds
-CONTESTED = 50  # all threads compete for one job in this many
+LEASE = 0.25  # seconds after which the jobs of a killed process are ready again
 MAXRSS_UNIT = 1 if sys.platform == "darwin" else 1024  # bytes per unit of ru_maxrss
-
-Candidate = tuple[str, int]  # id, attempts so far
 
 
 class Executor(threading.Thread):
-    """Claims and finishes its candidate jobs sequentially."""
+    """Claims and finishes one job after another, until none is ready."""
 
     def __init__(
-        self,
-        db: VelocityDB,
-        name: str,
-        candidates: list[Candidate],
-        finishes: threading.Semaphore | None,
+        self, db: VelocityDB, queue: Queue, name: str, finishes: threading.Semaphore | None
     ) -> None:
         # A daemon thread, so that a blocked executor cannot prevent exit if the parent is gone.
         super().__init__(name=name, daemon=True)
-        self._db = db
+        self._db, self._queue = db, queue
         self._may_finish = finishes  # permits to finish jobs; None if unlimited
-        self._candidates = candidates
         self.claims, self.finishes = Latencies(), Latencies()
-        self.done = self.lost = 0
+        self.done = self.lost = self.requeued = 0
         self.error: BaseException | None = None
 
     def run(self) -> None:
         try:
-            jobs = self._db["jobs"]
-            for id, attempt in self._candidates:
-                self._run_job(jobs, id, attempt)
+            while job := self._claim():
+                self.finish(job)
         except BaseException as error:
             self.error = error
 
-    def _run_job(self, jobs: Collection, id: str, attempt: int) -> None:
+    def _claim(self) -> Job | None:
         start = time.perf_counter_ns()
-        expected = {"state": "waiting", "attempt": attempt}
-        mine = {"state": "running", "attempt": attempt + 1, "executor": self.name}
-        claimed = jobs.compare_and_swap(id, expected, mine)
-        after_claim = time.perf_counter_ns()
-        self.claims.add(after_claim - start)
-        if not claimed:
-            self.lost += 1  # another thread claimed it first
-            return
+        job = self._queue.claim()
+        self.claims.add(time.perf_counter_ns() - start)
+        return job
+
+    def finish(self, job: Job) -> None:
+        """Record the job's run and complete the job, or do neither if its lease has expired."""
         if self._may_finish is not None:
             self._may_finish.acquire()
-        run = {"executor": self.name, "attempt": attempt + 1, "exit_status": 0}
         start = time.perf_counter_ns()
-        finished = self._db.transact(
-            compare=[Compare("jobs", id, fields=mine)],
-            then=[
-                BatchOperation("update", "jobs", id, {"state": "done"}),
-                BatchOperation("insert", "runs", id, run),
-            ],
-        )
+        try:
+            with self._db.transaction() as tx:
+                # Unlike insert, put would store a second run, for the proof to find.
+                tx.put("runs", job.id, {"executor": self.name, "attempt": job.attempts})
+                tx.done(job, self.name)
+        except ConflictError:
+            self.lost += 1
+            if self._may_finish is not None:
+                self._may_finish.release()
+            return
         self.finishes.add(time.perf_counter_ns() - start)
-        if not finished.succeeded:
-            raise RuntimeError(f"{self.name} lost its claim on {id} before finishing the job")
         self.done += 1
-
-
-def candidates_of(db: VelocityDB) -> tuple[list[Candidate], int, int]:
-    """Requeue abandoned claims. Return (waiting jobs, number requeued, number done)."""
-    jobs = db["jobs"]
-    waiting: list[Candidate] = []
-    requeued = done = 0
-    for job in jobs.scan():
-        state, attempt = job["state"], job["attempt"]
-        if state == "done":
-            done += 1
-            continue
-        if state == "running":
-            left = {"state": "running", "attempt": attempt}
-            jobs.compare_and_swap(job.id, left, {"state": "waiting", "executor": None})
-            requeued += 1
-        waiting.append((job.id, attempt))
-    return waiting, requeued, done
-
-
-def shares(waiting: list[Candidate], threads: int) -> list[list[Candidate]]:
-    """Split the jobs among the threads. Contested jobs are included in every list."""
-    lists: list[list[Candidate]] = [[] for _ in range(threads)]
-    for position, candidate in enumerate(waiting):
-        if position % CONTESTED == 0:
-            for each in lists:
-                each.append(candidate)
-        else:
-            lists[position % threads].append(candidate)
-    return lists
+        self.requeued += job.attempts > 1
 
 
 class Worker:
     def __init__(
         self, directory: str, mode: str, threads: int, number: int, finishes: int | None
     ) -> None:
-        self._start = time.perf_counter()
         self._db = VelocityDB(Config(directory, storage_mode=mode))
-        waiting, self._requeued, self._done_before = candidates_of(self._db)
-        lists = shares(waiting, threads)
+        self._queue = self._db.queue("jobs", lease=LEASE, max_attempts=None, keep=None)
+        self._seconds = 0.0  # of work, without the wait for abandoned jobs
         may_finish = None if finishes is None else threading.Semaphore(finishes)
         self._executors = [
-            Executor(self._db, f"worker{number}-{position}", candidates, may_finish)
-            for position, candidates in enumerate(lists, 1)
+            Executor(self._db, self._queue, f"worker{number}-{position}", may_finish)
+            for position in range(1, threads + 1)
         ]
 
     def run(self) -> None:
-        self._send("ready", requeued=self._requeued, done_before=self._done_before)
-        self._start = time.perf_counter()
+        self._send("ready", done_before=self._queue.counts()["done"])
+        start = time.perf_counter()
         for executor in self._executors:
             executor.start()
         for executor in self._executors:
             while executor.is_alive():
                 executor.join(REPORT_INTERVAL)
+                self._seconds = time.perf_counter() - start
                 self._report("progress")
+        self._seconds = time.perf_counter() - start
         failed = [executor.error for executor in self._executors if executor.error]
         if failed:
             raise failed[0]
+        self._finish_abandoned()
         stats = self._db.stats()
         self._report(
             "end",
@@ -152,6 +114,12 @@ class Worker:
             resident=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * MAXRSS_UNIT,
         )
         self._db.close()
+
+    def _finish_abandoned(self) -> None:
+        """Wait for the jobs of a killed process whose leases have not expired yet."""
+        while (counts := self._queue.counts())["held"] or counts["ready"]:
+            if job := self._queue.claim(wait=LEASE):
+                self._executors[0].finish(job)
 
     def _report(self, kind: str, **more: Any) -> None:
         claims, finishes = Latencies(), Latencies()
@@ -162,9 +130,10 @@ class Worker:
             kind,
             done=sum(executor.done for executor in self._executors),
             lost=sum(executor.lost for executor in self._executors),
+            requeued=sum(executor.requeued for executor in self._executors),
             claims=claims.to_plain(),
             finishes=finishes.to_plain(),
-            seconds=time.perf_counter() - self._start,
+            seconds=self._seconds,
             **more,
         )
 
