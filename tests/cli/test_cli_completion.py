@@ -36,6 +36,8 @@ def test_bash(script):
         "find --so": ["--sort"],
         "find x": [],
         "cluster mem": ["members"],
+        "queue rev": ["revive"],
+        "queue dead emails --top": ["--topic"],
     }.items():
         line = f"velocity {words}"
         ask = f'COMP_WORDS=({line}); COMP_CWORD={len(line.split()) - 1}; _velocity; echo "${{COMPREPLY[@]}}"'

@@ -89,6 +89,7 @@ def shop(tmp_path, monkeypatch):
     monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
     with velocity.open("shop") as db:
         db.create_collection("users").put("ada", {"age": 36, "city": "Oslo"})
+        db.queue("emails").put({"to": "ada@example.com"}, id="welcome-ada")
     Path("people.csv").write_text("email,age\nada@example.com,36\n")
 
 

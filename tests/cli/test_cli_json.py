@@ -6,11 +6,13 @@ import json
 
 import pytest
 
+import velocity
+from support.queues import HOUR
 from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
-WITHOUT_JSON = {"cluster", "colonyos", "completion", "delete", "drop", "export", "shell"}
+WITHOUT_JSON = {"cluster", "colonyos", "completion", "delete", "drop", "export", "queue", "shell"}
 
 PRINTING = {
     "status": (["status"], {"ok": True, "documents": 3, "collections": 1, "in_use": None}),
@@ -65,6 +67,28 @@ def test_init_certs_prints_json(directory, capfd):
     assert json.loads(capfd.readouterr().out)["files"] == sorted(
         each.name for each in made.iterdir()
     )
+
+
+QUEUE_ACTIONS = {
+    "list": ([], {"name": "emails", "ready": 1, "dead": 1}),
+    "show": (["emails"], {"topic": "default", "ready": 1, "dead": 1}),
+    "dead": (["emails"], {"id": "a", "body": {"to": "ada"}, "error": "no route"}),
+    "revive": (["emails", "a"], {"revived": 1, "skipped": []}),
+    "cancel": (["emails", "a", "b"], {"cancelled": 2, "skipped": []}),
+    "purge": (["emails", "--yes"], {"purged": 1}),
+}
+
+
+@pytest.mark.parametrize("action", make_parser().commands["queue"].commands)
+def test_an_action_of_queue_prints_json(action, tmp_path, capfd):
+    with velocity.open(tmp_path) as db:
+        emails = db.queue("emails", lease=HOUR)
+        for id in "ab":
+            emails.put({"to": "ada"}, id=id)
+        emails.claim().fail("no route")
+    arguments, expected = QUEUE_ACTIONS[action]
+    assert main(["queue", action, *arguments, "-d", str(tmp_path), "--json"]) == 0
+    assert expected.items() <= json.loads(capfd.readouterr().out).items()
 
 
 def test_every_command_is_covered():

@@ -9,7 +9,10 @@ import sys
 import pytest
 
 import velocity
+from support.access import GRANTS
+from support.crash.files import state
 from support.processes.terminal import run_on_terminal
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 
 MISPLACED = [
@@ -88,3 +91,32 @@ def test_the_address_can_be_in_the_environment(monkeypatch, capsys):
         assert main(["verify"]) == 0
         assert main(["delete", "users", "bob"]) == 2
         assert "are both set" in capsys.readouterr().err
+
+
+def test_connect_accepts_the_url_of_a_directory(tmp_path, capsys):
+    with velocity.from_url("velocity://./shop") as db:
+        url = f"velocity://{tmp_path}/shop?share=true&lock_timeout=0"
+        assert main(["put", "--connect", url, "users", "bob", "{}"]) == 0
+        assert "bob" in db["users"]
+    before = state(tmp_path / "shop")
+    assert main(["get", "--connect", url, "users", "bob"]) == 0
+    assert state(tmp_path / "shop") == before
+    for command in (["collections"], ["drop", "users", "--yes"]):
+        assert main([*command, "--connect", "velocity://./missing"]) in (1, 2)
+    assert os.listdir() == ["shop"]
+    assert main(["put", "--connect", "velocity://./new", "users", "bob", "{}"]) == 0
+    assert main(["get", "-d", "new", "users", "bob"]) == 0
+
+
+def test_connect_accepts_a_url_with_parameters(tmp_path, monkeypatch, capsys):
+    (tmp_path / "token").write_text("admin")
+    with velocity.open(access=GRANTS) as db, velocity.serve(db, "127.0.0.1:0") as server:
+        url = f"velocity://{server.addresses[0]}?timeout={DEADLINE}"
+        put = "put", "users", "bob", "{}", "--connect"
+        monkeypatch.setenv("VELOCITY_TOKEN", "admin")
+        assert main([*put, url]) == 0
+        assert main([*put, f"{url}&token=read-only"]) == 2
+        assert main([*put, f"{url}&token=read-only", "--token-file", "token"]) == 0
+        assert main([*put, f"{url}&token=hunter2&colour=red"]) == 2
+        assert db["users"]["bob"].version == 2
+    assert "hunter" not in capsys.readouterr().err

@@ -32,7 +32,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.options import add_aliases, warn_of_unused_flags
 from velocity.py.cli.common.settings import warn_of_unread_variables
-from velocity.py.cli.data import collections, documents, queries
+from velocity.py.cli.data import collections, documents, queries, queues
 from velocity.py.cli.serving import serve, token
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
 from velocity.py.cli.transfer import copying, exporting, importing
@@ -75,7 +75,7 @@ def make_parser() -> Parser:
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
-        bench, demo, cluster, simulate, top, token, colonyos,
+        bench, demo, cluster, simulate, top, token, colonyos, queues,
     ):  # fmt: skip
         module.add_commands(commands)
     completion.add_commands(commands, parser)

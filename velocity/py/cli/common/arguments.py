@@ -29,6 +29,8 @@ class Parser(argparse.ArgumentParser):
         summary: One line that describes the command in lists.
         examples: Complete command lines, shown in the help.
         commands: The subcommands by name, including aliases.
+        default_command: The subcommand that runs if none is given. With one, the options of a
+            subcommand may also precede it.
     """
 
     def __init__(self, **settings: Any) -> None:
@@ -36,6 +38,7 @@ class Parser(argparse.ArgumentParser):
         self.summary = ""
         self.examples: Sequence[str] = ()
         self.commands: dict[str, Parser] = {}
+        self.default_command: str | None = None
         self._command_noun = ""
         self._compatibility_group: Any = None
         self._compatibility_options: set[str] = set()
@@ -82,7 +85,22 @@ class Parser(argparse.ArgumentParser):
     ) -> tuple[argparse.Namespace, list[str]]:
         words = sys.argv[1:] if args is None else args
         redaction.register(words)
+        if self.default_command is not None:
+            words = self._command_first(words, self.default_command)
         return super().parse_known_args(self._options_first(words), namespace)
+
+    def _command_first(self, words: Sequence[str], default: str) -> Sequence[str]:
+        """Move the subcommand to the front, or put the default there."""
+        at = 0
+        while at < len(words) and words[at] != "--":
+            word = words[at]
+            if not word.startswith("-"):
+                return [word, *words[:at], *words[at + 1 :]]
+            if self._option(word) is not None:  # --help
+                return [word]
+            actions = [command._option(word) for command in self.commands.values()]
+            at += 2 if any(action and action.nargs is None for action in actions) else 1
+        return [default, *words]
 
     def _options_first(self, words: Sequence[str]) -> list[str]:
         """Reorder the words up to "--" or a subcommand, and check the names among them."""

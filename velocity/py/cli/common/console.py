@@ -37,6 +37,15 @@ def print_notice(text: str) -> None:
     tqdm.write(redacted(text), file=sys.stderr)
 
 
+def confirm(question: str, outcome: str) -> None:
+    """Raise InputError unless the answer is yes. `outcome` is a participle, such as "dropped"."""
+    if sys.stdin is None or not sys.stdin.isatty():
+        raise InputError(f"{question} Pass --yes to confirm")
+    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise InputError(f"cancelled: nothing was {outcome}")
+
+
 class Progress:
     """A progress bar on stderr, if that is a terminal. It is erased if the command fails."""
 

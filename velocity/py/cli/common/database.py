@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 from velocity._core.errors import (
     DatabaseLockedError,
@@ -17,6 +19,7 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.from_url import from_url
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import (
     CONNECT_TIMEOUT,
@@ -35,6 +38,9 @@ from velocity.py.wire.addresses import UNIX, address_of
 MANIFEST = "MANIFEST"  # the file that marks a data directory
 MONGODB = "mongodb://", "mongodb+srv://"
 NAMES_SHOWN = 10
+# The URLs that from_url accepts and connect does not.
+_DIRECTORY_URL = re.compile(r"velocity://(/|(\.\.?|~)([/?]|$))", re.IGNORECASE)
+_URL_WITH_PARAMETERS = re.compile(r"velocity://.*\?", re.IGNORECASE)
 TIMEOUT = 10.0  # seconds to wait for the owner of a directory
 
 
@@ -60,7 +66,7 @@ def open_database(
     that another user's directory gets none that belong to this user.
     """
     if address_of_server(options) is not None:
-        return connect_to(options)
+        return connect_to(options, create, read_only)
     path = data_dir(options)
     if not create:
         check_exists(path)
@@ -85,13 +91,29 @@ def through_owner(path: str, token: str | None) -> VelocityDB | None:
     return connect(address.text, timeout=TIMEOUT, token=token)
 
 
-def connect_to(options: argparse.Namespace) -> VelocityDB:
+def connect_to(
+    options: argparse.Namespace, create: bool = False, read_only: bool = False
+) -> VelocityDB:
+    """Open the address in --connect. `create` and `read_only` apply to the URL of a directory."""
     address = address_of_server(options)
     if address is None:
         raise InputError("no address given. Use --connect HOST:PORT")
     if options.data_dir is not None:
         raise InputError("--connect and --data-dir cannot be used together")
+    timeout = {} if options.timeout is None else {"timeout": options.timeout}
+    if _DIRECTORY_URL.match(address):
+        mode = {"read_only": True, "share": False} if read_only else {}
+        return from_url(address, **timeout, **mode, **({} if create else {"create": False}))
+    if _URL_WITH_PARAMETERS.match(address):
+        return from_url(address, **timeout, **_credentials_for(address, options))
     return connect_with(address, options, CONNECT_TIMEOUT)
+
+
+def _credentials_for(url: str, options: argparse.Namespace) -> dict[str, Any]:
+    """Flags override the parameters of a URL, and those override the environment."""
+    keeps_token = options.token_file is None and re.search("[?&]token=", url)
+    given = {"tls": tls_of(options), "token": None if keeps_token else token_of(options)}
+    return {name: value for name, value in given.items() if value is not None}
 
 
 def connect_with(address: str, options: argparse.Namespace, timeout: float) -> VelocityDB:

@@ -11,7 +11,7 @@ GROUPS = {
     "Data": ("get", "put", "delete", "scan", "find", "count", "aggregate", "collections", "drop"),
     "Import and export": ("import", "export", "copy"),
     "Administration": (
-        "status", "stats", "top", "compact", "verify", "backup", "restore", "repair",
+        "status", "stats", "top", "queue", "compact", "verify", "backup", "restore", "repair",
     ),
     "Server and cluster": ("serve", "cluster", "token", "colonyos"),
     "Tools": ("shell", "completion", "bench", "demo", "simulate"),

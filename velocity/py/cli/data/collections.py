@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from typing import Any
 
 from velocity.py.api.collection import Collection
+from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
@@ -79,15 +78,7 @@ def run_drop(options: argparse.Namespace) -> int:
     with open_for_writing(options) as db:
         documents = len(collection_of(db, options.collection))
         if not options.yes:
-            _confirm(f"drop {options.collection!r} with {counted(documents, 'documents')}?")
+            question = f"drop {options.collection!r} with {counted(documents, 'documents')}?"
+            confirm(question, "dropped")
         db.drop_collection(options.collection)
     return 0
-
-
-def _confirm(question: str) -> None:
-    """Raise InputError unless the answer is yes."""
-    if sys.stdin is None or not sys.stdin.isatty():
-        raise InputError(f"{question} Pass --yes to confirm")
-    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise InputError("cancelled: nothing was dropped")

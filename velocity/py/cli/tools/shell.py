@@ -216,6 +216,11 @@ class _Prompt:
         parser = self._commands.get(before[0])
         if parser is None:
             return []
+        if parser.commands:
+            if len(before) == 1 and not text.startswith("-"):
+                return sorted(parser.visible_commands)
+            before = before[1:] or [parser.default_command or ""]
+            parser = parser.commands.get(before[0], parser)
         if text.startswith("-"):
             return sorted(parser.visible_options)
         return self._names() if len(before) == 1 else []
