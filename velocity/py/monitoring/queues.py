@@ -10,12 +10,6 @@ from velocity._core.errors import NotFoundError, SchemaError, UnavailableError, 
 STATES = "delayed", "ready", "held", "done", "dead"
 
 
-def existing_queue(db: Any, name: str) -> Any:
-    """Return a queue that `list_queues` has listed. Raises NotFoundError if it has been dropped."""
-    db.collection(name)  # raises, where `queue` would create it again
-    return db.queue(name)
-
-
 def queue_figures(queue: Any, topic: str | None = None) -> dict[str, Any]:
     """Return the number of jobs in each state, and `oldest_age`."""
     try:
@@ -32,7 +26,7 @@ def describe_queues(db: Any, names: Iterable[str]) -> list[dict[str, Any]]:
     described = []
     for name in names:
         try:
-            described.append({"name": name, **queue_figures(existing_queue(db, name))})
+            described.append({"name": name, **queue_figures(db.queue(name, create=False))})
         except NotFoundError:  # dropped concurrently
             continue
         except UnavailableError:

@@ -24,7 +24,7 @@ from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_database, add_json, check_minimum
 from velocity.py.cli.common.table import on_terminal, one_line, print_table
 from velocity.py.cli.common.writing import open_for_writing
-from velocity.py.monitoring.queues import STATES, describe_queues, existing_queue, queue_figures
+from velocity.py.monitoring.queues import STATES, describe_queues, queue_figures
 
 FIGURES = (*STATES, "oldest_age")
 
@@ -91,8 +91,7 @@ def _queue_of(db: VelocityDB, name: str) -> Queue:
     if name not in (names := db.list_queues()):
         hint = did_you_mean(name, names) or ". Run 'velocity queue' to list the queues"
         raise NotFoundError(f"queue {name!r:.80} does not exist{hint}")
-    queue: Queue = existing_queue(db, name)
-    return queue
+    return db.queue(name, create=False)
 
 
 # --- inspection ---
