@@ -1,0 +1,1 @@
+"""The job store for APScheduler, which velocity.apscheduler exports."""

@@ -1,0 +1,140 @@
+"""Leadership: elects the scheduler that runs the jobs, and wakes it for the changes of others."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from apscheduler.events import EVENT_SCHEDULER_PAUSED
+from apscheduler.schedulers.base import STATE_RUNNING
+
+import velocity
+
+RETRY = 1.0  # seconds after a database error
+
+
+@dataclass
+class Term:
+    """One period in which a scheduler holds the lock."""
+
+    lock: velocity.Lock
+    changes: velocity.Watch
+    began: float  # seconds since 1970
+    vacancy: float  # the seconds before that in which a dead leader may have held the lock
+    renewed: float  # on the monotonic clock
+
+
+class Leadership:
+    """A thread acquires the lock, but only the scheduler's rounds renew it.
+
+    So a scheduler whose thread or event loop has died or hangs loses the lock, and does not compete
+    for it again until it has begun another round.
+    """
+
+    def __init__(
+        self,
+        scheduler: Any,
+        new_lock: Callable[[], velocity.Lock],
+        watch: Callable[[], velocity.Watch],
+        lease: float,
+        logger: logging.Logger,
+    ) -> None:
+        self._scheduler, self._new_lock, self._watch = scheduler, new_lock, watch
+        self._lease, self._logger, self._pid = lease, logger, os.getpid()
+        self._term: Term | None = None
+        self._responded = threading.Event()  # a round has begun since the last wakeup
+        self._stopped = threading.Event()
+        scheduler.add_listener(self._resign, EVENT_SCHEDULER_PAUSED)
+        threading.Thread(target=self._run, name="velocity-apscheduler", daemon=True).start()
+
+    @property
+    def term(self) -> Term | None:
+        """The current term, or None unless this scheduler leads."""
+        term = self._term
+        return None if term is None or term.lock.lost else term
+
+    def begin_round(self) -> None:
+        self._responded.set()
+
+    def renew(self) -> Term | None:
+        """Extend the lease if a quarter of it has passed, and return the current term."""
+        if (term := self.term) is not None:
+            if (now := time.monotonic()) - term.renewed > self._lease / 4:
+                if not term.lock.extend():
+                    return None
+                term.renewed = now
+        return term
+
+    def stop(self) -> None:
+        """A thread that is waiting for the lock ends within a third of the lease."""
+        self._scheduler.remove_listener(self._resign)
+        self._stopped.set()
+        self._responded.set()
+        self._resign()
+
+    def _resign(self, _event: object = None) -> None:
+        term, self._term = self._term, None
+        if term is not None and os.getpid() == self._pid:  # a fork's copy is the parent's lock
+            term.changes.close()
+            with contextlib.suppress(velocity.VelocityError):  # then its lease ends
+                term.lock.release()
+
+    def _is_running(self) -> bool:
+        return self._scheduler.state == STATE_RUNNING and not self._stopped.is_set()
+
+    def _run(self) -> None:
+        failing = False
+        while self._responded.wait() and not self._stopped.is_set():
+            try:
+                if (term := self._acquire()) is not None:
+                    failing = False
+                    self._lead(term)
+            except Exception as error:
+                if not failing and self._is_running():
+                    self._logger.warning("Cannot run the jobs of this store, retrying: %s", error)
+                failing = True
+                self._stopped.wait(RETRY)
+
+    def _acquire(self) -> Term | None:
+        """Wait for the lock. Return None once the scheduler is paused or stopped."""
+        lock, since = self._new_lock(), time.monotonic()
+        while self._is_running():
+            if lock.acquire(wait=self._lease / 3, renew=False):
+                now = time.monotonic()
+                return Term(lock, self._watch(), time.time(), min(now - since, self._lease), now)
+        self._responded.clear()
+        if self._is_running() or self._stopped.is_set():  # its signal may just have been cleared
+            self._responded.set()
+        return None
+
+    def _lead(self, term: Term) -> None:
+        self._term = term
+        try:
+            if self._is_running():
+                self._logger.info("This scheduler runs the jobs of this store")
+            while self._is_running() and self.term is term:
+                self._wake()
+                self._wait_for_change(term)
+        finally:
+            self._resign()
+
+    def _wake(self) -> None:
+        if self._responded.is_set():  # otherwise a round is about to begin
+            self._responded.clear()
+            if self._stopped.is_set():
+                self._responded.set()
+            else:
+                self._scheduler.wakeup()
+
+    def _wait_for_change(self, term: Term) -> None:
+        """Return when another process has written a job, or when the lease needs a renewal."""
+        end = time.monotonic() + self._lease / 3
+        while not term.changes.closed and (left := end - time.monotonic()) > 0:
+            if (event := term.changes.next(left)) is not None and event.document is not None:
+                return

@@ -1,0 +1,102 @@
+"""JobRecords: the documents of APScheduler's jobs.
+
+| field | value |
+| --- | --- |
+| `state` | The pickled job |
+| `next` | The next run time in seconds since 1970, or None if paused. It overrides `state` |
+| `fired` | The latest run time for which the job was started |
+| `revision` | A random string that every write changes, for conditional writes |
+| `writer` | The store and process of the latest write |
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import pickle
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timezone
+from typing import Any
+
+from apscheduler.job import Job
+
+import velocity
+
+
+def seconds(moment: datetime | None) -> float | None:
+    return None if moment is None else moment.timestamp()
+
+
+def pickled(job: Any) -> bytes:
+    return pickle.dumps(job.__getstate__(), protocol=5)
+
+
+def new_revision() -> str:
+    return os.urandom(12).hex()
+
+
+class JobRecords:
+    def __init__(self, db: velocity.VelocityDB, name: str, scheduler: Any, alias: str) -> None:
+        self.jobs = db.create_collection(name, consistency="strong", if_not_exists=True)
+        self.jobs.create_index("next")
+        self.logger = logging.getLogger(f"apscheduler.jobstores.{alias}")
+        self._scheduler, self._alias, self._name = scheduler, alias, new_revision()
+        self._skipped: dict[str, str] = {}  # the revision of each job that is unusable here
+
+    @property
+    def _writer(self) -> str:
+        return f"{self._name}.{os.getpid()}"
+
+    def stamped(self, **fields: Any) -> dict[str, Any]:
+        """Return the fields of a write."""
+        return {**fields, "revision": new_revision(), "writer": self._writer}
+
+    def swap(self, id: str, revision: str, fields: dict[str, Any] | None) -> bool:
+        """Update a job, or delete it if `fields` is None, unless it has changed."""
+        if fields is None:
+            return self.jobs.find_one_and_delete({"_id": id, "revision": revision}) is not None
+        return self.jobs.compare_and_swap(id, {"revision": revision}, fields).success
+
+    def watch(self) -> velocity.Watch:
+        """Watch the writes of others. A scheduler wakes itself for its own."""
+        return self.jobs.watch({"writer": {"$ne": self._writer}})
+
+    def load(self, document: velocity.Document) -> Any:
+        job = Job.__new__(Job)
+        job.__setstate__(pickle.loads(document["state"]))
+        job._scheduler, job._jobstore_alias = self._scheduler, self._alias
+        if (due := document["next"]) != seconds(job.next_run_time):
+            zone = job.next_run_time.tzinfo if job.next_run_time else timezone.utc
+            job.next_run_time = None if due is None else datetime.fromtimestamp(due, zone)
+        return job
+
+    def loaded(
+        self, documents: Iterable[velocity.Document]
+    ) -> Iterator[tuple[velocity.Document, Any]]:
+        """Yield each document with its job, except for those that cannot be loaded."""
+        for document in documents:
+            try:
+                job = self.load(document)
+            except Exception:
+                self.skip(document)
+            else:
+                self._skipped.pop(document.id, None)
+                yield document, job
+
+    def skip(self, document: velocity.Document) -> None:
+        """Log the current exception, and ignore the job. A process with other code may run it."""
+        if self._skipped.get(document.id) != (revision := document.get("revision", "")):
+            self._skipped[document.id] = revision
+            self.logger.exception("Job %r is unusable in this process, and is skipped", document.id)
+
+    def _usable(self, condition: dict[str, float]) -> dict[str, Any]:
+        if not self._skipped:
+            return {"next": condition}
+        return {"next": condition, "revision": {"$nin": list(self._skipped.values())}}
+
+    def due(self, now: datetime) -> Iterable[velocity.Document]:
+        return self.jobs.find(self._usable({"$lte": now.timestamp()}), ["next", "_id"])
+
+    def next_time(self) -> float | None:
+        first = self.jobs.find_one(self._usable({"$gt": -1e18}), "next", fields=["next"])
+        return None if first is None else float(first["next"])

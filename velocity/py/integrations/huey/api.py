@@ -1,0 +1,194 @@
+"""VelocityHuey: a Huey in which every step from one task to the next is atomic."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from contextvars import ContextVar
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from huey import Huey, signals
+from huey.api import ResultGroup, Task
+
+import velocity
+from velocity.py.integrations.huey.locks import Holders, LeasedLock
+from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage
+
+_TOPICS = [TASKS, SCHEDULE]
+_executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
+
+
+class VelocityHuey(Huey):  # type: ignore[misc]
+    """A Huey whose tasks, schedule and locks survive the death of a consumer.
+
+    It takes the arguments of `Huey` and of `VelocityStorage`, of which `url` is required. Delivery
+    is at least once.
+    """
+
+    storage_class = VelocityStorage
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._holders: Holders = {}
+
+    @property
+    def _is_queued(self) -> bool:
+        """False in immediate mode, in which Huey's own methods apply."""
+        return not self.immediate and isinstance(self.storage, VelocityStorage)
+
+    def create_consumer(self, **options: Any) -> Any:
+        """Open the database, so that a wrong setting raises at once, and return a consumer."""
+        if self._is_queued:
+            self.storage.queue_size()
+        return super().create_consumer(**options)
+
+    # --- adding tasks ---
+
+    def enqueue(self, task: Any) -> Any:
+        """Add a task. A retry, or the next task of a pipeline, replaces its predecessor."""
+        if not isinstance(task, Task) or not self._is_queued:
+            return super().enqueue(task)
+        if (key := vars(task).pop("_periodic_key", None)) is not None:
+            self.storage.enqueue_once(key, lambda: self._prepare(task))
+        else:
+            running = _executing.get()
+            previous = running if running is not None and task is running.on_complete else task
+            self.storage.enqueue(*self._prepare(task), previous.receipt)
+            previous.receipt = None
+        if not self.results:
+            return None
+        results = self._pipeline_results(task)
+        return results[0] if len(results) == 1 else ResultGroup(results)
+
+    def _prepare(self, task: Any) -> tuple[bytes, float | None]:
+        task.resolve_expires(self.utc)
+        self._emit(signals.SIGNAL_ENQUEUED, task)
+        return self.serialize_task(task), task.priority
+
+    def add_schedule(self, task: Any) -> None:
+        """Make a task a delayed job, which replaces the job that it arrived in."""
+        if not self._is_queued:
+            super().add_schedule(task)
+            return
+        now = self._get_timestamp()
+        eta = task.eta or now
+        delay = self._epoch(eta) - self._epoch(now) if eta > now else 0
+        message = self.serialize_task(task)
+        self.storage.add_to_schedule(message, eta, task.priority, delay, task.receipt)
+        task.receipt = None
+        self._emit(signals.SIGNAL_SCHEDULED, task)
+
+    def _epoch(self, moment: datetime) -> float:
+        return (moment.replace(tzinfo=timezone.utc) if self.utc else moment).timestamp()
+
+    def read_schedule(self, timestamp: datetime | None = None) -> Any:
+        """Remove and return the tasks that are due at `timestamp`.
+
+        Without one, as the consumer calls it, there are none: workers receive due tasks directly.
+        """
+        if timestamp is None and self._is_queued:
+            return []
+        return super().read_schedule(timestamp)
+
+    def read_periodic(self, timestamp: datetime | None) -> Any:
+        """Return the periodic tasks of a minute.
+
+        Without `timestamp`, as the consumer calls it, only the first process to enqueue each of
+        them in the current minute adds it.
+        """
+        if timestamp is not None:
+            return super().read_periodic(timestamp)
+        now = self._get_timestamp()
+        tasks, minute = super().read_periodic(now), int(self._epoch(now) // 60)
+        for task in tasks:
+            task._periodic_key = self._task_key(type(task), f"periodic:{minute}")
+        return tasks
+
+    def _check_chord(self, cc: Any, value: Any) -> None:
+        """Huey's own version would count a member twice if it is delivered twice."""
+        if not self._is_queued or (member := _executing.get()) is None:
+            super()._check_chord(cc, value)
+            return
+
+        def prepare(parts: list[bytes | None]) -> tuple[bytes, float | None]:
+            callback = copy.copy(cc.callback)
+            callback.extend_data(([part and self.serializer.deserialize(part) for part in parts],))
+            return self._prepare(callback)
+
+        self.storage.join_chord(cc, self.serializer.serialize(value), member.receipt, prepare)
+        member.receipt = None
+
+    # --- running tasks ---
+
+    def dequeue(self) -> Any:
+        """Wait for a pending task or a due one, and return it, or None after `read_timeout`."""
+        if not self._is_queued:
+            return super().dequeue()
+        if (job := self.storage.queue.claim(_TOPICS, wait=self.storage.read_timeout)) is None:
+            return None
+        try:
+            task = self.deserialize_task(job.body if job.topic == TASKS else job.body["message"])
+        except Exception as error:  # a consumer with other code may be able to load it
+            job.retry(self.storage.lease, error)
+            raise
+        if job.topic == SCHEDULE:
+            _restart_expiry(task)
+            self._emit(signals.SIGNAL_ENQUEUED, task)
+        task.receipt = job
+        return task
+
+    def execute(self, task: Any, timestamp: datetime | None = None) -> Any:
+        """Run a task. If it is interrupted, it returns to the queue at once."""
+        job, token = task.receipt, _executing.set(task)
+        try:
+            value = super().execute(task, timestamp)
+        except BaseException as error:
+            if job is not None:
+                _abandon(job, error)
+            raise
+        finally:
+            _executing.reset(token)
+        if job is not None and task.receipt is None:
+            job.release()  # does nothing if the job was replaced
+        return value
+
+    def ack(self, task: Any) -> Any:
+        """Remove a task from the queue. Return False if its lease was lost."""
+        done = super().ack(task)
+        task.receipt = None
+        return done
+
+    # --- locks ---
+
+    def lock_task(self, lock_name: str, ttl: float | None = None) -> LeasedLock:
+        """Return a lock. As a decorator or in a `with` block, it does not outlive its holder."""
+        return LeasedLock(self, lock_name, ttl, self._holders)
+
+    def is_locked(self, lock_name: str) -> bool:
+        """Return whether any process holds the lock."""
+        return self.lock_task(lock_name).is_locked()
+
+    def flush_locks(self, *names: str) -> set[str]:
+        """Release locks and return their names. Those of other running processes stay held."""
+        prefix = f"{self.name}.lock."
+        known = {key.removeprefix(prefix) for key in self._locks} | {each.strip() for each in names}
+        return {name for name in known if self.lock_task(name).clear()}
+
+
+def _restart_expiry(task: Any) -> None:
+    """In Huey, a relative expiry begins again when a task leaves the schedule."""
+    if task.expires and task.eta and not isinstance(span := task.expires, datetime):
+        task.expires_resolved = task.eta + (
+            span if isinstance(span, timedelta) else timedelta(seconds=span)
+        )
+
+
+def _abandon(job: velocity.Job, error: BaseException) -> None:
+    """Settle a job after an error outside its task, such as a result that cannot be pickled."""
+    transient = isinstance(error, (velocity.UnavailableError, velocity.StorageError))
+    with contextlib.suppress(velocity.VelocityError):  # then its lease ends
+        if transient or not isinstance(error, Exception):
+            job.retry(error=error)
+        else:
+            job.fail(error)
