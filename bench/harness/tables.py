@@ -13,6 +13,11 @@ def table(head: list[str], rows: list[list[str]], labels: int = 1) -> str:
     return "\n".join("| " + " | ".join(cells) + " |" for cells in [head, rule, *rows])
 
 
+def counted(count: int, noun: str) -> str:
+    """Return "1 round" or "2 rounds"."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
 def format_ratio(value: float) -> str:
     return f"{value:,.{2 if value < 1 else 1 if value < 10 else 0}f}×"
 

@@ -1,6 +1,7 @@
 """Small runs of every section of the report, and its options."""
 
 import json
+import re
 
 import pytest
 
@@ -81,6 +82,7 @@ def test_section_is_printed_and_written(tmp_path, capsys, section):
     printed, written = capsys.readouterr().out, page.read_block(path, section)
     assert written.startswith("**") and written in printed
     assert f'`make bench ARGS="--only {section} --documents 1000 ' in written
+    assert not re.search(r"\b1 (rounds|kills)", printed)
     for text in EXPECTED[section]:
         assert text in printed
     for variant in variants_of(STORES).values():

@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 
 import velocity
 from bench.harness.data import Access, Zipf, document, document_id, pairs
-from bench.harness.tables import VELOCITY, microseconds, table
+from bench.harness.tables import VELOCITY, counted, microseconds, table
 from bench.harness.timing import collector_off
 from bench.workloads.cache.hit_ratios import mixed
 from velocity.py.config.sizes import size_of
@@ -170,7 +170,8 @@ def libraries_table(results: Results) -> str:
     head = ["Cache", *(f"Hits, {trace}" for trace in results.hits), "`get`", "`put`"]
     return (
         f"**Hit ratio in percent, and CPU time in µs per call** (`memory-only`, {results.entries:,}"
-        f" of {results.documents:,} documents fit, {results.rounds} rounds)\n\n{table(head, rows)}"
+        f" of {results.documents:,} documents fit, {counted(results.rounds, 'round')})\n\n"
+        f"{table(head, rows)}"
     )
 
 

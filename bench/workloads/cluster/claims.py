@@ -21,7 +21,7 @@ from bench.harness.command import (
     temporary_directory,
 )
 from bench.harness.data import SCATTER
-from bench.harness.tables import VELOCITY, table, throughput_cell
+from bench.harness.tables import VELOCITY, counted, table, throughput_cell
 from bench.harness.timing import WrongAnswerError
 from bench.workloads.cluster.calls import ETCD, Rounds
 from bench.workloads.cluster.cluster_load import COUNT, ORDER, WAITING
@@ -127,7 +127,8 @@ def main(arguments: list[str] | None = None) -> None:
             clusters, None, options.rounds, options.seconds, options.count, options.threads
         )
     transport = "plain TCP" if options.plain else "mutual TLS"
-    print(f"**Contended claims** ({options.count:,} jobs, {transport}, {options.rounds} rounds)\n")
+    rounds = counted(options.rounds, "round")
+    print(f"**Contended claims** ({options.count:,} jobs, {transport}, {rounds})\n")
     print(claims_table(results))
 
 

@@ -19,7 +19,7 @@ from typing import Any
 
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id
-from bench.harness.tables import VELOCITY, table
+from bench.harness.tables import VELOCITY, counted, table
 from bench.harness.timing import percentile, ratio
 from bench.workloads.cluster import calls, claims
 from bench.workloads.cluster.calls import Rounds
@@ -224,8 +224,9 @@ def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | 
 def cluster_tables(results: Results) -> str:
     return "\n\n".join(
         [
-            f"**Three nodes with mutual TLS** (`persistent`, {COUNT:,} documents, {results.rounds} "
-            "rounds; speedups are those of the embedded node and of the client)",
+            f"**Three nodes with mutual TLS** (`persistent`, {COUNT:,} documents, "
+            f"{counted(results.rounds, 'round')}; speedups are those of the embedded node and of "
+            "the client)",
             calls.calls_table(results.calls),
             claims.claims_table(results.claims),
             calls.cpu_table(results.cpu),

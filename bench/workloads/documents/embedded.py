@@ -18,7 +18,7 @@ from typing import Any, Protocol
 import velocity
 from bench.harness.command import Progress, add_rounds, parser_for, progress
 from bench.harness.data import STATES, Fields, Uniform, age_of, document, document_id
-from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.harness.tables import VELOCITY, counted, latency_cell, table
 from bench.harness.timing import Case, Samples, measure
 
 MAX_COUNT = 10_000  # with more documents, the queries of mongita and montydb take too long
@@ -204,7 +204,7 @@ def embedded_table(results: dict[str, dict[str, Samples]], count: int, rounds: i
         rows.append([title, latency_cell(ours), *peers])
     return (
         f"**CPU time in µs per call** (`memory-only`, {min(count, MAX_COUNT):,} documents, "
-        f"{rounds} rounds)\n\n{table(['Call', *names], rows)}"
+        f"{counted(rounds, 'round')})\n\n{table(['Call', *names], rows)}"
     )
 
 

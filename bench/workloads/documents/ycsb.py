@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.harness.command import Progress, add_rounds, parser_for, progress
-from bench.harness.tables import microseconds, table
+from bench.harness.tables import counted, microseconds, table
 from bench.harness.timing import percentile
 from bench.peers.compare import Process, each_class
 from bench.peers.interface import DURABILITY, Variant
@@ -68,7 +68,7 @@ def measure(
             able = {
                 key: process for key, (process, _) in stores.items() if _supports(process, name)
             }
-            progress(f"YCSB {name}, {durability}: {len(able)} stores, {rounds} rounds")
+            progress(f"YCSB {name}, {durability}: {len(able)} stores, {counted(rounds, 'round')}")
             for key in able:
                 outcomes[key].mixes[name] = Mixed()
             for number in range(rounds + 1):

@@ -19,7 +19,7 @@ import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import SEED
 from bench.harness.rounds import for_each, interleaved, verify
-from bench.harness.tables import microseconds, table
+from bench.harness.tables import counted, microseconds, table
 from bench.harness.timing import ratio
 from bench.workloads.everyday.orders import small_orders
 
@@ -188,7 +188,9 @@ def calls_table(rows: list[Row]) -> str:
         for row in rows
     ]
     head = ["Call", "Baseline", "Time", "Baseline's time", "Ratio"]
-    caption = f"**CPU time in µs per call** ({COUNT:,} documents, {len(rows[0].times)} rounds)"
+    caption = (
+        f"**CPU time in µs per call** ({COUNT:,} documents, {counted(len(rows[0].times), 'round')})"
+    )
     return f"{caption}\n\n{table(head, cells, labels=2)}"
 
 

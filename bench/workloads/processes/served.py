@@ -22,7 +22,14 @@ from statistics import median
 from bench.harness.charts import Chart
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.machine import cpu_ns
-from bench.harness.tables import VELOCITY, latency_cell, microseconds, table, throughput_cell
+from bench.harness.tables import (
+    VELOCITY,
+    counted,
+    latency_cell,
+    microseconds,
+    table,
+    throughput_cell,
+)
 from bench.harness.timing import percentile
 from bench.peers.registry import UNAVAILABLE
 from bench.workloads.processes.servers import (
@@ -180,7 +187,7 @@ def served_tables(results: Results) -> str:
     return "\n\n".join(
         [
             f"**One client, p50 latency in µs per call** (`memory-first`, {COUNT:,} documents, "
-            f"{results.rounds} rounds)",
+            f"{counted(results.rounds, 'round')})",
             table(head_of(results), latency),
             f"**{CLIENTS} client processes, total calls per second**",
             table(head_of(results), rows_of(results.throughput, throughput_cell)),

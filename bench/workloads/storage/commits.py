@@ -18,7 +18,7 @@ from typing import Any
 import velocity
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document
-from bench.harness.tables import microseconds, table, throughput_cell
+from bench.harness.tables import counted, microseconds, table, throughput_cell
 from bench.harness.timing import WrongAnswerError, percentile, run_threads
 
 FRAME = os.urandom(96)  # about the size of one put in the log
@@ -124,7 +124,8 @@ def commits_table(results: dict[str, Committed], rounds: int) -> str:
         for title, committed in results.items()
     ]
     return (
-        f"**Throughput, and latency in µs** (`sync_writes=True`, new ids, {rounds} rounds)\n\n"
+        "**Throughput, and latency in µs** (`sync_writes=True`, new ids, "
+        f"{counted(rounds, 'round')})\n\n"
         f"{table(['Writer', 'ops/s', 'p50', 'p99'], rows)}"
     )
 

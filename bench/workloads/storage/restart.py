@@ -28,7 +28,7 @@ import msgpack
 from bench.harness.command import ROOT, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import Fields, document, document_id
 from bench.harness.sizes import disk_bytes, private_bytes
-from bench.harness.tables import VELOCITY, format_number, table
+from bench.harness.tables import VELOCITY, counted, format_number, table
 
 CACHE_MB = 64
 BATCH = 10_000
@@ -346,8 +346,9 @@ def restart_tables(results: dict[str, Any], count: int, seconds: float) -> str:
     size_head = ["Store", "Loaded per CPU second", "Disk, bytes per document", "Cold `get`, µs"]
     return "\n\n".join(
         [
-            f"**Opening, CPU time in ms** ({count:,} documents, three indexes; {kills} kills, each "
-            f"after {seconds:g} s of writes)",
+            f"**Opening, CPU time in ms** ({count:,} documents, three indexes; "
+            f"{counted(kills, 'kill')},{' each' if kills > 1 else ''} after {seconds:g} s of "
+            "writes)",
             table(["Store", "Open", *firsts, "Open after kill, p50", "max"], times),
             f"**Loading, disk space and private memory** ({CACHE_MB} MB caches)",
             table([*size_head, "MiB: loading / opened / after use"], sizes),
