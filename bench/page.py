@@ -55,7 +55,8 @@ def check_update(path: Path, names: list[str], machine: str) -> None:
     recorded, current = (text.partition("\n")[0] for text in (read_block(path, MACHINE), machine))
     if recorded and recorded != current and set(section_names(path)) - set(names):
         raise ValueError(
-            f"{path} was measured on another machine. Omit --only to update all of its sections"
+            f"{path} was measured on another machine. Omit --only to update all of its sections, "
+            "or pass --other-machine"
         )
 
 

@@ -79,6 +79,11 @@ def make_parser() -> argparse.ArgumentParser:
     add_directory(parser)
     add_stores(parser)
     add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
+    add(
+        "--other-machine",
+        action="store_true",
+        help="describe this machine below each table, and keep the page's own description",
+    )
     add("--summary", type=Path, metavar="FILE", help="update the headline table in this file")
     add("--json", type=Path, metavar="FILE", help="write all samples to this file as JSON")
     add("--against", metavar="COMMIT", help="compare the working tree with this commit instead")
@@ -109,7 +114,7 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
     try:
         options.only = selected_sections(options)
         if options.write:
-            page.check_update(options.write, options.only, options.machine)
+            page.check_update(options.write, options.only, page_machine(options))
         if options.summary:
             page.read_block(options.summary, page.SUMMARY)
     except (OSError, ValueError) as error:
@@ -119,6 +124,13 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
     if options.summary and "VelocityDB" not in options.stores:
         parser.error("--summary requires the store VelocityDB. Add it to --stores")
     return options
+
+
+def page_machine(options: argparse.Namespace) -> str:
+    """Return the description of the machine that the page has after the run."""
+    if options.other_machine:
+        return page.read_block(options.write, page.MACHINE)
+    return options.machine
 
 
 def selected_sections(options: argparse.Namespace) -> list[str]:
@@ -155,6 +167,8 @@ def main(arguments: list[str] | None = None) -> int:
         progress(f"{name}: starting at load average {os.getloadavg()[0]:.1f}")
         section = SECTIONS[name](options)
         text = f"{section.tables}\n\n{footer(name, section, options)}"
+        if options.other_machine:
+            text += f"\n\nThis section was measured on a different machine:\n\n{options.machine}"
         print("", "\n\n".join(filter(None, [text, section.details])), sep="\n", flush=True)
         # Save after each section, so that a later failure does not lose it.
         samples[name] = section.samples
@@ -165,7 +179,7 @@ def main(arguments: list[str] | None = None) -> int:
         if options.summary and name == "peers":
             page.write_block(options.summary, page.SUMMARY, section.summary)
     if options.write:
-        page.write_block(options.write, page.MACHINE, options.machine)
+        page.write_block(options.write, page.MACHINE, page_machine(options))
     return 0
 
 

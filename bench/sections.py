@@ -25,7 +25,17 @@ from bench.workloads.columns import columns
 from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
 from bench.workloads.everyday import calls, disk, pipelines, realistic
 from bench.workloads.processes import read_only, served
+from bench.workloads.queues import measure as queue_workload
 from bench.workloads.storage import backups, commits, footprint, opening, restart, space
+
+
+def redis_versions() -> list[str]:
+    return [*peer_versions(["Redis"]), *package_versions("hiredis")]
+
+
+def postgres_versions() -> list[str]:
+    server = f"PostgreSQL {colonyos_workload.VERSION or 'not installed'}"
+    return [server, *package_versions("psycopg")]
 
 
 def peers(options: argparse.Namespace) -> Section:
@@ -108,6 +118,13 @@ def job_claims(options: argparse.Namespace) -> Section:
     )
 
 
+def job_queue(options: argparse.Namespace) -> Section:
+    sizes = queue_workload.sizes_for(options.documents, options.rounds, options.block_ms / 1e3)
+    results = queue_workload.measure(sizes, options.dir)
+    peers = [*redis_versions(), *postgres_versions()]
+    return Section(asdict(results), queue_workload.queue_tables(results), peers=peers)
+
+
 def embedded_databases(options: argparse.Namespace) -> Section:
     rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
     results = embedded.measure_embedded(options.documents, rounds, block_s, progress)
@@ -137,7 +154,7 @@ def shared_and_served(options: argparse.Namespace) -> Section:
         asdict(results),
         served.served_tables(results),
         details=served.details_table(results),
-        peers=[*peer_versions(["Redis"]), *package_versions("hiredis")],
+        peers=redis_versions(),
         chart=served.chart(results),
     )
 
@@ -230,8 +247,7 @@ def colonyos(options: argparse.Namespace) -> Section:
         asdict(results),
         colonyos_table.colonyos_table(results, rounds),
         details=colonyos_table.lengths_table(results),
-        peers=[f"PostgreSQL {colonyos_workload.VERSION or 'not installed'}"]
-        + package_versions("psycopg"),
+        peers=postgres_versions(),
     )
 
 
@@ -245,6 +261,7 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "realistic": realistic_documents,
     "disk": disk_costs,
     "claims": job_claims,
+    "queue": job_queue,
     "embedded": embedded_databases,
     "commits": commit_throughput,
     "threads": thread_scaling,

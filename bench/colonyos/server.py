@@ -1,6 +1,6 @@
 """A temporary PostgreSQL server that listens only on a Unix socket.
 
-It uses the default configuration that initdb writes.
+It uses the default configuration that initdb writes, unless a setting is overridden.
 """
 
 import glob
@@ -38,8 +38,11 @@ def version() -> str:
 
 
 @contextmanager
-def running(directory: Path) -> Iterator[str]:
-    """Run a server in a new *directory*, and yield its connection string."""
+def running(directory: Path, *overrides: str) -> Iterator[str]:
+    """Run a server in a new *directory*, and yield its connection string.
+
+    Each override has the form NAME=VALUE.
+    """
     bin = programs()
     directory.mkdir()
     # A separate directory, because a socket path is limited to 107 bytes.
@@ -50,6 +53,7 @@ def running(directory: Path) -> Iterator[str]:
         initial = ["-U", USER, "-A", "trust", "-E", "UTF8", "--locale", "C", "--no-sync"]
         subprocess.run([bin / "initdb", "-D", data, *initial], **settings)
         options = f"-c listen_addresses='' -c unix_socket_directories='{sockets}'"
+        options += "".join(f" -c {each}" for each in overrides)
         log = directory / "log"
         subprocess.run(
             [bin / "pg_ctl", "-D", data, "-l", log, "-o", options, "-t", WAIT, "start"], **settings

@@ -32,10 +32,14 @@ def memory_gib() -> int:
     return round(int(total.split()[0]) / 2**20) if total != "unknown" else 0
 
 
+def process_cpu_ns(pid: int) -> int:
+    """Return the CPU time that all threads of a process have used."""
+    return time.clock_gettime_ns(~pid << 3 | 2)  # what clock_getcpuclockid returns on Linux
+
+
 def cpu_ns(pid: int) -> int:
     """Return the CPU time that this process and the server *pid* have used, with all threads."""
-    clock = ~pid << 3 | 2  # what clock_getcpuclockid returns on Linux
-    return time.process_time_ns() + time.clock_gettime_ns(clock)
+    return time.process_time_ns() + process_cpu_ns(pid)
 
 
 def filesystem(directory: Path) -> str:

@@ -31,11 +31,12 @@ def _die_with_parent() -> None:
 
 
 class Redis(PackedPeer):
-    def __init__(self, directory: Path, *settings: str) -> None:
+    def __init__(self, directory: Path, *settings: str, socket: str | None = None) -> None:
+        """Pass the path *socket* if other clients will connect."""
         # A separate directory, because a socket path is limited to 107 bytes. It can be removed
         # after connecting, since a single-threaded program needs only one connection.
         with tempfile.TemporaryDirectory() as folder:
-            socket = f"{folder}/redis.sock"
+            socket = socket or f"{folder}/redis.sock"
             self.server = subprocess.Popen(
                 [
                     *(SERVER, "--port", "0", "--unixsocket", socket, "--dir", str(directory)),

@@ -6,6 +6,7 @@ from xml.etree import ElementTree
 import pytest
 
 from bench import page, report
+from bench.harness import machine
 from bench.harness.charts import Chart, save_chart
 from bench.harness.command import ROOT
 from bench.harness.tables import latency_cell, throughput_cell
@@ -67,6 +68,14 @@ def test_another_machine_requires_a_complete_run(path, capsys):
     write(path)
     assert "another machine" not in path.read_text()
     assert write(path, "--only", "claims") == 0
+
+
+def test_section_from_another_machine_describes_it(path):
+    page.write_block(path, page.MACHINE, "- Hardware: another machine.")
+    write(path, "--only", "claims", "--other-machine")
+    assert page.read_block(path, page.MACHINE) == "- Hardware: another machine."
+    assert f"- Hardware: {machine.processor()}" in page.read_block(path, "claims")
+    assert page.read_block(path, "commits") == "old"
 
 
 @pytest.mark.parametrize(

@@ -33,6 +33,13 @@ EXPECTED = {
     "realistic": ["| Operation | VelocityDB | SQLite |", "| Find ten by index, two fields |"],
     "disk": ["after loading and `compact()` |", "| One `update` with `sync_writes`, in µs |"],
     "claims": ["| Threads | ops/s | p50 | p99 |", "| 8 | "],
+    "queue": [
+        "| Shared, no fsync | VelocityDB |",
+        "| Embedded, with fsync | VelocityDB |",
+        "| 1,000 delayed |",
+        "| 1,000 leased |",
+        "| Worker processes | Owner | Workers | Total |",
+    ],
     "embedded": ["| `find`, 1.7% match |", "| Call | VelocityDB | Python loop |"],
     "commits": ["| `persistent`, 64 threads |", "| Bare loop, preallocated |"],
     "threads": ["| `get_many(100)`, one field each | memory-first |"],
