@@ -1,0 +1,118 @@
+"""Django's tests of cache backends, and django-tasks' tests of its immediate backend."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from importlib.metadata import version
+from pathlib import Path
+
+import pytest
+
+from support.manual import ROOT
+from support.upstream import CACHE, DOWNLOAD_TIMEOUT, source_of
+
+pytest.importorskip("django_tasks")
+
+RUN_TIMEOUT = 900  # seconds
+REPOSITORY = "https://github.com/RealOrangeOne/django-tasks"  # its sdist has no tests
+
+CACHE_SETTINGS = """
+DATABASES = dict(default=dict(ENGINE="django.db.backends.sqlite3"))
+DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
+INSTALLED_APPS = ["cache"]
+SECRET_KEY = "test"
+USE_TZ = False
+"""
+CACHE_TESTS = """
+from cache import tests as theirs
+from django.test import TestCase, override_settings
+
+@override_settings(
+    CACHES=theirs.caches_setting_for_tests(BACKEND="velocity.django.Cache", LOCATION={url!r})
+)
+class Ours(theirs.BaseCacheTests, TestCase):
+    pass
+"""
+
+# django-tasks has no suite for other backends. With the worker run at once, ours acts like its own.
+TASK_TESTS = """
+from django.test import override_settings
+from tests.tests import test_immediate_backend as theirs
+from velocity.django import TaskBackend
+
+class AtOnce(TaskBackend):
+    def enqueue(self, task, args, kwargs):
+        result = super().enqueue(task, args, kwargs)
+        self.work_one()
+        result.refresh()
+        return result
+
+@override_settings(
+    TASKS=dict(default=dict(BACKEND="ours.AtOnce", QUEUES=[], OPTIONS=dict(url={url!r})))
+)
+class Ours(theirs.ImmediateBackendTestCase):
+    pass
+"""
+TASK_FAILURES = {
+    "test_using_correct_backend": "asserts that the class is ImmediateBackend",
+    "test_cannot_get_result": "asserts that get_result is not supported",
+    "test_cannot_refresh_result": "asserts that refresh is not supported",
+    "test_get_result_from_different_request": "asserts that get_result is not supported",
+    "test_cannot_pass_run_after": "asserts that run_after is not supported",
+}
+
+
+def django_tasks_repository() -> Path:
+    tag = version("django-tasks")
+    target = CACHE / f"django-tasks-repository-{tag}"
+    if not target.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+            clone = ["git", "clone", "-q", "--depth=1", f"--branch={tag}", REPOSITORY, "source"]
+            try:
+                subprocess.run(
+                    clone,
+                    cwd=scratch,
+                    env=os.environ | {"GIT_TERMINAL_PROMPT": "0"},
+                    check=True,
+                    timeout=DOWNLOAD_TIMEOUT,
+                )
+            except (OSError, subprocess.SubprocessError) as error:
+                pytest.skip(f"only {REPOSITORY} has these tests, and it cannot be cloned: {error}")
+            Path(scratch, "source").rename(target)
+    return target
+
+
+def run_suite(directory: Path, source: str, settings: str, path: Path):
+    """Run `source` as the module `ours`. Return the number of passes, the failures and the log."""
+    (directory / "ours.py").write_text(source.format(url=f"velocity://{directory}/data"))
+    done = subprocess.run(
+        [sys.executable, "-m", "django", "test", f"--settings={settings}", "ours"],
+        cwd=directory,
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(map(str, [directory, path, ROOT]))},
+        capture_output=True,
+        text=True,
+        timeout=RUN_TIMEOUT,
+    )
+    log = done.stderr
+    assert (ran := re.search(r"^Ran (\d+) tests", log, re.MULTILINE)), log
+    failed = set(re.findall(r"^(?:FAIL|ERROR): (\w+)", log, re.MULTILINE))
+    skipped = sum(map(int, re.findall(r"skipped=(\d+)", log)))
+    return int(ran[1]) - len(failed) - skipped, failed, log
+
+
+def test_base_cache_tests(tmp_path):
+    (tmp_path / "our_settings.py").write_text(CACHE_SETTINGS)
+    tests = source_of("django") / "tests"
+    passed, failed, log = run_suite(tmp_path, CACHE_TESTS, "our_settings", tests)
+    assert not failed and passed >= 54, log
+
+
+def test_immediate_backend_tests(tmp_path):
+    repository = django_tasks_repository()
+    passed, failed, log = run_suite(tmp_path, TASK_TESTS, "tests.settings", repository)
+    assert failed <= set(TASK_FAILURES) and passed >= 16, log

@@ -1,0 +1,61 @@
+"""Shutdown: turns SIGTERM and SIGINT into a request to stop after the current task."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import selectors
+import signal
+import socket
+import threading
+from types import FrameType
+
+import velocity
+
+
+class Shutdown:
+    """A context manager. The first signal sets `requested`, the second raises KeyboardInterrupt.
+
+    Outside the main thread, which alone can handle signals, `requested` stays False.
+    """
+
+    def __init__(self) -> None:
+        self.requested = False
+        self._pid = os.getpid()
+        self._handles_signals = threading.current_thread() is threading.main_thread()
+        self._cleanup = contextlib.ExitStack()
+
+    def __enter__(self) -> Shutdown:
+        if self._handles_signals:
+            for number in (signal.SIGTERM, signal.SIGINT):
+                self._cleanup.callback(signal.signal, number, signal.signal(number, self._handle))
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._cleanup.close()
+
+    def _handle(self, number: int, frame: FrameType | None) -> None:
+        if os.getpid() != self._pid:  # a process that a task has forked must remain killable
+            signal.signal(number, signal.SIG_DFL)
+            signal.raise_signal(number)
+        if self.requested:
+            raise KeyboardInterrupt
+        self.requested = True
+
+    def wait(self, listener: velocity.Listener | None = None, timeout: float | None = None) -> None:
+        """Wait until a signal arrives, the listener is readable, or the timeout has passed."""
+        reader, writer = socket.socketpair()
+        with (
+            reader,
+            writer,
+            selectors.DefaultSelector() as selector,
+            contextlib.ExitStack() as undo,
+        ):
+            writer.setblocking(False)
+            if self._handles_signals:
+                undo.callback(signal.set_wakeup_fd, signal.set_wakeup_fd(writer.fileno()))
+            selector.register(reader, selectors.EVENT_READ)
+            if listener is not None:
+                selector.register(listener, selectors.EVENT_READ)
+            if not self.requested:
+                selector.select(timeout)
