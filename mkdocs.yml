@@ -109,6 +109,8 @@ nav:
           - guides/colonyos.md
           - guides/colonyos-scheduler.md
           - guides/storage-backends.md
+  - Integrations:
+      - integrations/django.md
   - Operations:
       - operations/durability.md
       - operations/backup.md

@@ -21,6 +21,7 @@ NEEDED = {
     "docs/guides/dataframes.md": "pandas",
     "docs/guides/full-text-search.md": "tantivy",
     "docs/guides/multiple-processes.md": "flask",
+    "docs/integrations/django.md": "django_tasks",
 }
 
 
