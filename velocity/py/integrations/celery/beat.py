@@ -1,0 +1,115 @@
+"""Scheduler: lets several `celery beat` processes share one schedule."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from datetime import datetime
+from typing import Any
+
+from celery import beat
+
+import velocity
+from velocity.py.integrations.celery.outbox import Outbox
+from velocity.py.integrations.celery.storage import RUNS, collection
+from velocity.py.integrations.celery.transport import Transport
+
+logger = logging.getLogger("velocity.celery")
+
+STANDBY_WAIT = 5.0  # seconds; between two waits for the lock, beat checks whether it must stop
+RETRY_DELAY = 1.0
+
+
+class Scheduler(beat.Scheduler):  # type: ignore[misc]
+    """A scheduler for `celery beat`, of which any number can run for one application.
+
+    Set `beat_scheduler = "velocity.celery:Scheduler"`. The broker must be VelocityDB. The process
+    that holds a lock sends the tasks, each in one transaction with the record of its run.
+    """
+
+    _lock: velocity.Lock | None = None  # while it is held
+    _loaded = False  # whether the entries have their latest runs
+
+    @property
+    def info(self) -> str:
+        """The line in the banner of `celery beat`."""
+        return f"    . lock -> {self._name}"
+
+    @property
+    def _name(self) -> str:
+        return f"celery.beat.{self.app.main}"
+
+    def _broker(self) -> Any:
+        if not isinstance(transport := self.connection.transport, Transport):
+            raise velocity.ConfigError(
+                "velocity.celery:Scheduler requires a velocity:// broker, got the transport "
+                f"{transport.driver_name!r}. Change broker_url or beat_scheduler"
+            )
+        self._ensure_connected()
+        return self.connection.transport.broker
+
+    def tick(self, *args: Any, **kwargs: Any) -> float:
+        """Send the next due task, or wait for the lock. Return the seconds until the next call."""
+        try:
+            if not self._hold_lock():
+                return 0
+            if not self._loaded:
+                self._load()
+            delay: float = super().tick(*args, **kwargs)
+        except velocity.ConflictError:  # another scheduler has sent the task
+            self._loaded, delay = False, 0
+        except velocity.UnavailableError as error:
+            logger.warning("the broker is unavailable, retrying: %s", error)
+            self._loaded, delay = False, RETRY_DELAY
+        return delay
+
+    def _hold_lock(self) -> bool:
+        if self._lock is None or self._lock.lost:
+            self._release_lock()
+            broker = self._broker()
+            lock = broker.db.lock(self._name, lease=broker.lease)
+            if not lock.acquire(wait=min(self.max_interval, STANDBY_WAIT)):
+                return False
+            logger.info("this scheduler has acquired the lock %s", self._name)
+            self._lock, self._loaded = lock, False
+        return True
+
+    def _release_lock(self) -> None:
+        lock, self._lock = self._lock, None
+        if lock is not None:
+            with contextlib.suppress(velocity.UnavailableError):  # its lease will end
+                lock.release()
+
+    def _load(self) -> None:
+        runs = collection(self._broker().db, RUNS)
+        for entry in self.schedule.values():
+            run = runs.setdefault(self._id(entry), _run_of(entry))
+            last = datetime.fromisoformat(run["last_run_at"])
+            if last.tzinfo is not None:  # a crontab reads its fields
+                last = last.astimezone(entry.default_now().tzinfo)
+            entry.last_run_at, entry.total_run_count = last, run["total_run_count"]
+        self._heap, self._loaded = None, True
+
+    def _id(self, entry: Any) -> str:
+        return f"{self.app.main}/{entry.name}"
+
+    def apply_entry(self, entry: Any, producer: Any = None) -> None:
+        """Send the task of a due entry, unless another scheduler has done so."""
+        outbox = Outbox(self._broker().db)
+        with outbox.db.transaction() as tx:
+            run = tx.get(RUNS, self._id(entry))
+            if run is not None and run["total_run_count"] != entry.total_run_count:
+                raise velocity.ConflictError(f"another scheduler has sent {entry.name!r}")
+            with outbox.collecting():
+                super().apply_entry(entry, producer)
+            outbox.enqueue(tx)
+            tx.put(RUNS, self._id(entry), _run_of(self.schedule[entry.name]))
+
+    def close(self) -> None:
+        """Release the lock, so that another scheduler continues at once."""
+        self._release_lock()
+        super().close()
+
+
+def _run_of(entry: Any) -> dict[str, Any]:
+    return {"last_run_at": entry.last_run_at.isoformat(), "total_run_count": entry.total_run_count}

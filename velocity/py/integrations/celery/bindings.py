@@ -1,0 +1,100 @@
+"""Bindings: routes the messages of an exchange to queues, by documents that all processes share."""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+import velocity
+from velocity.py.integrations.celery.storage import BINDINGS, collection
+
+logger = logging.getLogger("velocity.celery")
+
+
+class Bindings:
+    """The view of one connection.
+
+    The binding of a temporary queue expires unless its connection renews it, so that the mailbox of
+    a killed worker stops filling. A thread renews it, because a task may block the event loop.
+    """
+
+    def __init__(self, db: velocity.VelocityDB, ttl: float) -> None:
+        self._documents, self._ttl = collection(db, BINDINGS), ttl
+        self._temporary: dict[str, dict[str, Any]] = {}
+        self._timer: threading.Timer | None = None
+        self._lock = threading.RLock()  # a renewal must not restore a removed binding
+
+    def add(self, binding: dict[str, Any], temporary: bool) -> None:
+        """Store a binding, with the fields exchange, type, key, pattern, queue and message_ttl."""
+        id = json.dumps([binding["exchange"], binding["key"], binding["queue"]])
+        with self._lock:
+            self._documents.put(id, binding, ttl=self._ttl if temporary else None)
+            if temporary:
+                self._temporary[id] = binding
+                self._schedule_renewal()
+
+    def remove(self, **fields: str) -> None:
+        """Remove the bindings that have these values."""
+        with self._lock:
+            self._temporary = {
+                id: binding
+                for id, binding in self._temporary.items()
+                if not fields.items() <= binding.items()
+            }
+            if not self._temporary:
+                self.stop_renewal()
+            self._documents.delete_where(fields)
+
+    def of(self, exchange: str) -> list[velocity.Document]:
+        return list(self._documents.scan(prefix=f"[{json.dumps(exchange)},"))
+
+    def route(self, exchange: str, key: str) -> dict[str, float | None]:
+        """Return the queues that receive a message, each with its time to live for messages."""
+        return {
+            binding["queue"]: binding["message_ttl"]
+            for binding in self.of(exchange)
+            if _matches(binding, key)
+        }
+
+    def stop_renewal(self) -> None:
+        with self._lock:
+            self._temporary = {}
+            if self._timer is not None:
+                self._timer.cancel()
+                self._timer = None
+
+    def _schedule_renewal(self) -> None:
+        if self._timer is None and self._temporary:
+            renew = weakref.WeakMethod(self._renew)  # ends with a connection that is never closed
+            self._timer = threading.Timer(self._ttl / 3, _call_if_alive, [renew])
+            self._timer.name, self._timer.daemon = "velocity-bindings", True
+            self._timer.start()
+
+    def _renew(self) -> None:
+        with self._lock:
+            if self._timer is not threading.current_thread():  # cancelled too late
+                return
+            self._timer = None
+            try:
+                self._documents.put_many(self._temporary, ttl=self._ttl)
+            except velocity.DatabaseClosedError:
+                return
+            except velocity.VelocityError as error:
+                logger.warning("cannot renew the bindings of temporary queues, retrying: %s", error)
+            self._schedule_renewal()
+
+
+def _call_if_alive(reference: weakref.WeakMethod[Callable[[], None]]) -> None:
+    if (method := reference()) is not None:
+        method()
+
+
+def _matches(binding: velocity.Document, key: str) -> bool:
+    if binding["type"] == "topic":
+        return re.match(binding["pattern"], key) is not None
+    return bool(binding["type"] == "fanout" or binding["key"] == key)

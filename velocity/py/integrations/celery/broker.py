@@ -1,0 +1,93 @@
+"""Broker: the database, the settings and the declared queues of one kombu connection."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from typing import Any
+
+import velocity
+from velocity.py.integrations.celery.bindings import Bindings
+from velocity.py.integrations.celery.storage import MESSAGES
+from velocity.py.integrations.databases import database
+
+LEASE = 30  # seconds
+MAX_ATTEMPTS = 20
+BINDING_TTL = 60  # seconds
+TEMPORARY_MESSAGE_TTL = 86400  # seconds; nobody empties the temporary queue of a killed process
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """The properties of a queue."""
+
+    temporary: bool = False  # its bindings expire after the connection has ended
+    exclusive: bool = False  # it begins empty, and is deleted with the connection
+    message_ttl: float | None = None
+
+
+def url_of(connection: Any) -> str:
+    """Return the URL of a kombu Connection."""
+    if connection.alt:  # kombu would rewrite the URL when it switches to the next one
+        raise velocity.ConfigError(
+            "the broker URL must be a single string without a semicolon. List the nodes of a "
+            "cluster as in velocity://HOST:PORT,HOST:PORT, and write ; in a path as %3B"
+        )
+    return str(connection.hostname)
+
+
+class Broker:
+    """It belongs to the process that has connected."""
+
+    def __init__(self, connection: Any) -> None:
+        options = connection.transport_options
+        self.db, self._pid = database(url_of(connection)), os.getpid()
+        self.lease = options.get("lease", LEASE)
+        self.max_attempts = options.get("max_attempts", MAX_ATTEMPTS)
+        self.messages = self.db.queue(MESSAGES, lease=self.lease, max_attempts=self.max_attempts)
+        self.bindings = Bindings(self.db, _binding_ttl(options.get("binding_ttl", BINDING_TTL)))
+        self._declared: dict[str, Declaration] = {}
+
+    @property
+    def inherited(self) -> bool:
+        """Whether this is a forked child, which leaves the messages and queues to its parent."""
+        return os.getpid() != self._pid
+
+    def declare(self, queue: str, exclusive: bool, auto_delete: bool, arguments: Any) -> None:
+        # Older versions of Celery do not declare a worker's mailbox as exclusive.
+        exclusive = exclusive or (auto_delete and queue.endswith(".pidbox"))
+        temporary = exclusive or auto_delete
+        ttl: float | None = TEMPORARY_MESSAGE_TTL if temporary else None
+        if (milliseconds := (arguments or {}).get("x-message-ttl")) is not None:
+            ttl = milliseconds / 1000
+        if exclusive and queue not in self._declared:
+            self.messages.purge(queue)  # such as a shutdown command for a killed predecessor
+        self._declared[queue] = Declaration(temporary, exclusive, ttl)
+
+    def declaration(self, queue: str) -> Declaration:
+        return self._declared.get(queue) or Declaration()
+
+    def route(self, exchange: str, key: str) -> dict[str, float | None]:
+        """Return the queues that receive a message, each with its time to live for messages."""
+        if exchange:
+            return self.bindings.route(exchange, key)
+        return {key: self.declaration(key).message_ttl}
+
+    def delete(self, queue: str) -> None:
+        self._declared.pop(queue, None)
+        self.bindings.remove(queue=queue)
+        self.messages.purge(queue)
+
+    def close(self) -> None:
+        if self.inherited:
+            return
+        self.bindings.stop_renewal()
+        for queue, declaration in list(self._declared.items()):
+            if declaration.exclusive:
+                self.delete(queue)
+
+
+def _binding_ttl(value: Any) -> float:
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0.1 <= value <= 86400:
+        raise velocity.ConfigError(f"binding_ttl must be 0.1 to 86400 seconds, got {value!r:.80}")
+    return float(value)

@@ -1,0 +1,145 @@
+"""Chord: counts the finished tasks of a chord's header, and sends its callback after the last one.
+
+One transaction stores a task's result, records the task as a part of the chord and, if it is the
+last, enqueues the callback. Parts are stored by task id, so a task that runs twice counts once. A
+callback for another broker is published before the commit: it can be repeated, but not lost.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import random
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from celery import maybe_signature, states
+from celery.exceptions import ChordError
+from celery.result import ResultSet, result_from_tuple
+
+import velocity
+from velocity.py.integrations.celery.outbox import Outbox
+from velocity.py.integrations.celery.storage import CHORDS, RESULTS, collection
+
+if TYPE_CHECKING:
+    from velocity.py.integrations.celery.results import ResultBackend
+
+logger = logging.getLogger("velocity.celery")
+
+Write = tuple[str, dict[str, Any], float | None]  # the id, fields and time to live of a result
+State = dict[str, Any]
+
+NEW: State = {"size": None, "added": 0, "count": 0, "joined": False}
+BACKOFF, BACKOFF_MAX = 0.0005, 0.1  # seconds after a conflict
+
+
+class Chord:
+    """The documents of one chord: its state, its parts, and the structure of a nested header."""
+
+    def __init__(self, backend: ResultBackend, group_id: str) -> None:
+        self._backend, self._db = backend, backend.database
+        self._documents = collection(self._db, CHORDS)
+        self._id: str = backend.get_key_for_chord(group_id)
+        self._header, self._parts = f"{self._id}/header", f"{self._id}/part/"
+        self._ttl = getattr(backend, "chord_expires", backend.expires) or None
+
+    def save_header(self, header: Any) -> None:
+        structure = self._backend.encode(header.as_tuple())
+        self._documents.put(self._header, {"structure": structure}, ttl=self._ttl)
+
+    def set_size(self, size: int) -> None:
+        self._change(lambda tx, state: state.update(size=size))
+
+    def grow(self) -> None:
+        self._change(lambda tx, state: state.update(added=state["added"] + 1))
+
+    def add_part(self, request: Any, outcome: Any, writes: Sequence[Write]) -> None:
+        """Record a finished task, together with these writes of results."""
+        id = f"{self._parts}{request.id}"
+        index = math.inf if request.group_index is None else request.group_index
+
+        def add(tx: velocity.Transaction, state: State) -> None:
+            if not (state["joined"] or tx.contains(CHORDS, id)):
+                count(tx, state)
+            for key, fields, ttl in writes:
+                tx.put(RESULTS, key, fields, ttl=ttl)
+
+        def count(tx: velocity.Transaction, state: State) -> None:
+            state["count"] += 1
+            part = {"order": [index, state["count"]], "outcome": outcome}
+            if state["size"] is None or state["count"] < state["size"] + state["added"]:
+                tx.put(CHORDS, id, part, ttl=self._ttl)
+            else:
+                state["joined"] = True
+                parts = [*(each.to_dict() for each in self._documents.scan(self._parts)), part]
+                self._join(tx, request, parts, state["count"], writes)
+
+        if self._change(add)["joined"]:  # the state remains, so that repeated tasks are ignored
+            self._documents.delete_where({"_id": {"$gt": f"{self._id}/", "$lt": f"{self._id}0"}})
+
+    def _change(self, change: Callable[[velocity.Transaction, State], None]) -> State:
+        """Change the state in a transaction, and return it."""
+        backoff = BACKOFF
+        while True:
+            try:
+                with self._db.transaction() as tx:
+                    state = dict(tx.get(CHORDS, self._id, NEW))
+                    change(tx, state)
+                    tx.put(CHORDS, self._id, state, ttl=self._ttl)
+                return state
+            except velocity.ConflictError:
+                time.sleep(random.uniform(0, backoff))
+                backoff = min(2 * backoff, BACKOFF_MAX)
+
+    def _join(
+        self,
+        tx: velocity.Transaction,
+        request: Any,
+        parts: list[dict[str, Any]],
+        count: int,
+        writes: Sequence[Write],
+    ) -> None:
+        """Send the callback with the results of the parts, or make it fail."""
+        if self._documents.get(self._id, NEW)["count"] != count - 1:  # before any side effect
+            raise velocity.ConflictError("another worker has changed the chord")
+        callback, outbox = maybe_signature(request.chord, app=self._backend.app), Outbox(self._db)
+        try:
+            if len(parts) < count:
+                raise ChordError("Results of the header have expired. Increase result_expires")
+            values = self._values(parts)
+            with outbox.collecting():
+                callback.delay(values)
+        except velocity.UnavailableError:
+            raise
+        except Exception as error:
+            logger.exception("chord %s failed: %r", request.group, error)
+            for key, fields, ttl in writes:  # error handlers may read the header's results
+                self._db.collection(RESULTS).put(key, fields, ttl=ttl)
+            failure = (
+                error if isinstance(error, ChordError) else ChordError(f"Join error: {error!r}")
+            )
+            self._backend.chord_error_from_stack(callback, failure)
+        else:
+            outbox.enqueue(tx)
+
+    def _values(self, parts: list[dict[str, Any]]) -> list[Any]:
+        backend, values = self._backend, {}
+        for part in sorted(parts, key=lambda part: part["order"]):
+            id, state, value = backend.decode(part["outcome"])
+            if state in states.PROPAGATE_STATES:
+                cause = backend.exception_to_python(value)
+                raise ChordError(f"Dependency {id} raised {cause!r}") from cause
+            values[id] = value
+        if (header := self._documents.get(self._header)) is None:
+            return list(values.values())
+
+        def value_of(node: Any) -> Any:
+            if isinstance(node, ResultSet):
+                return [value_of(each) for each in node.results]
+            if node.id in values:
+                return values[node.id]
+            timeout = backend.app.conf.result_chord_join_timeout
+            return node.get(timeout=timeout, disable_sync_subtasks=False)
+
+        return list(value_of(result_from_tuple(backend.decode(header["structure"]), backend.app)))
