@@ -25,14 +25,14 @@ class EncodedJobStore(JobStore):
     def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
         """Return the result of the JobStore method of this name."""
 
-    def put(self, *args: Any) -> Any:  # type: ignore[override]
+    def put(self, *args: Any) -> Any:
         return self._call("put", args)
 
-    def claim(self, *args: Any) -> Any:  # type: ignore[override]
+    def claim(self, *args: Any) -> Any:
         return self._call("claim", args)
 
-    def change(self, *args: Any) -> Any:  # type: ignore[override]
+    def change(self, *args: Any) -> Any:
         return self._call("change", args)
 
-    def renew(self, *args: Any) -> Any:  # type: ignore[override]
+    def renew(self, *args: Any) -> Any:
         return self._call("renew", args)

@@ -75,11 +75,11 @@ def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool)
                 raise _not_found(name)
             _create_indexes(db, jobs)
         channel = Channel(db, jobs)
-        if create:  # already now, because a handshake needs the owner's GIL
-            channel.store.prepare_renewals()
         with db._handles_lock:
             if db._queues.get(name) is known:
                 db._queues[name] = channel
+    if create:  # already now, because a handshake needs the owner's GIL
+        db._queues[name].prepare_renewals()
     return db._queues[name]
 
 

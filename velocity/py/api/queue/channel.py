@@ -69,6 +69,7 @@ class Channel:
         if self._stop_renewal is not None:
             self._stop_renewal.detach()
         self._store = self._renewer = self._stop_renewal = None
+        self._is_prepared = False
         self._waits: set[Limits] = set()
         # Each is called after a claim, with its topics and whether it found all that were ready.
         self.listeners: set[Callable[[Sequence[str], bool], None]] = set()
@@ -82,12 +83,17 @@ class Channel:
                 self._store = store = self._store or self.jobs._job_store()
         return store
 
+    def prepare_renewals(self) -> None:
+        if not self._is_prepared:
+            self.store.prepare_renewals()
+            self._is_prepared = True
+
     def renewer(self) -> Renewer:
         """Return the renewer, and start its thread on first use."""
         store = self.store
         if (renewer := self._renewer) is not None:
             return renewer
-        store.prepare_renewals()
+        self.prepare_renewals()
         with self._lock:
             self._check_open()
             if self._renewer is None:
@@ -146,7 +152,7 @@ class Channel:
         job = self.jobs.get(id)  # shows whether an earlier attempt has succeeded
         if job is None or fields is None:
             return job is fields
-        return job.get("token") == token and job.get("state") == fields.get("state")
+        return bool(job.get("token") == token and job.get("state") == fields.get("state"))
 
     # --- waiting ---
 

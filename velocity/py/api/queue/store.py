@@ -121,9 +121,14 @@ class JobStore:
         ]
 
     def _promote(self) -> None:
-        due, fields = {**TIMED, "due": {"$lte": self.time()}}, ["state", "attempts", "max_attempts"]
-        while found := self.jobs.find(due, "due", PROMOTIONS, fields=fields).documents:
+        now = self.time()
+        while found := self._due(now, {}):
             self._apply(*[self._update(job, when_due(job)) for job in found])
+
+    def _due(self, now: int, filter: Mapping[str, Any]) -> list[Document]:
+        """Return the next jobs that are due and match a filter, with the fields of `when_due`."""
+        due, fields = {**TIMED, "due": {"$lte": now}}, ["state", "attempts", "max_attempts"]
+        return self.jobs.find({**due, **filter}, "due", PROMOTIONS, fields=fields).documents
 
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
