@@ -105,6 +105,7 @@ nav:
           - guides/change-streams.md
       - Applications:
           - guides/job-queue.md
+          - guides/locks.md
           - guides/caching.md
           - guides/colonyos.md
           - guides/colonyos-scheduler.md
@@ -140,6 +141,7 @@ nav:
           - reference/api/documents.md
           - reference/api/schema.md
           - reference/api/typed-collections.md
+          - reference/api/queues.md
           - reference/api/asyncio.md
           - reference/api/exceptions.md
           - reference/api/operations.md
@@ -151,6 +153,7 @@ nav:
       - internals/architecture.md
       - internals/replication.md
       - internals/mongodb.md
+      - internals/queue.md
       - internals/design-decisions.md
       - internals/formats.md
       - internals/wire-protocol.md
