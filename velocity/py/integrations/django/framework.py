@@ -7,11 +7,15 @@ from importlib.util import find_spec
 from typing import Any
 
 from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 
 
 def _package() -> str:
     """With Django 6 both can be installed. A project that uses the backport has it as an app."""
-    apps = settings.INSTALLED_APPS if settings.configured else []
+    try:
+        apps = settings.INSTALLED_APPS
+    except ImproperlyConfigured:
+        apps = []
     if find_spec("django.tasks") and not any(app.split(".")[0] == "django_tasks" for app in apps):
         return "django.tasks"
     if not find_spec("django_tasks"):
