@@ -48,7 +48,7 @@ class Rounds:
         for run in runs:
             job, term = run.job, run.term
             if job.misfire_grace_time is not None and job.next_run_time.timestamp() < term.began:
-                job.misfire_grace_time += round(term.vacancy)  # a failover is not a misfire
+                job.misfire_grace_time += term.vacancy  # a failover is not a misfire
             self.current = run
             try:
                 yield job

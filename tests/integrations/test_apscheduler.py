@@ -1,0 +1,237 @@
+"""The job store for APScheduler, shared by several schedulers in one process."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import threading
+from datetime import datetime, timedelta, timezone
+
+import pytest
+
+pytest.importorskip("apscheduler")
+
+from apscheduler.executors.debug import DebugExecutor
+from apscheduler.jobstores.base import JobLookupError
+from apscheduler.schedulers.background import BackgroundScheduler
+from apscheduler.triggers.interval import IntervalTrigger
+
+import velocity
+from support.queues import HOUR
+from support.schedulers import events, hold, open_gate, record
+from support.waiting import attempts, eventually, join
+from velocity.apscheduler import JobStore, VelocityJobStore
+from velocity.py.integrations.databases import database
+
+BRIEF = 0.2  # seconds of a lease. No test requires it to last
+
+
+@pytest.fixture
+def url(tmp_path):
+    with database(url := f"velocity://{tmp_path}/db"):
+        yield url
+
+
+@pytest.fixture
+def start(url, tmp_path):
+    """Start a scheduler that runs its jobs within its rounds. Its store is its attribute `store`."""
+    started = []
+
+    def start(lease=HOUR, paused=False, url=url):
+        store = JobStore(url, lease=lease)
+        scheduler = BackgroundScheduler(
+            jobstores={"default": store},
+            executors={"default": DebugExecutor()},
+            job_defaults={"misfire_grace_time": HOUR},
+            timezone="UTC",
+        )
+        scheduler.store = store
+        scheduler.start(paused)
+        started.append(scheduler)
+        return scheduler
+
+    yield start
+    open_gate(tmp_path)
+    for scheduler in started:
+        if scheduler.running:
+            assert scheduler._thread.is_alive()
+            scheduler.shutdown()
+    database(url).close()
+    for thread in threading.enumerate():
+        if thread.name == "velocity-apscheduler":
+            join(thread)
+
+
+@pytest.fixture
+def add(tmp_path):
+    def add(scheduler, id, trigger=None, function=record, **options):
+        return scheduler.add_job(function, trigger, (tmp_path, id), id=id, **options)
+
+    return add
+
+
+@pytest.fixture
+def fired(tmp_path, add):
+    def fired(scheduler):
+        """Return the runs so far, after those that are due."""
+        add(scheduler, last := f"last {sum(events(tmp_path).values())}")
+        eventually(lambda: events(tmp_path)[last])
+        return {id: n for id, n in events(tmp_path).items() if not id.startswith("last")}
+
+    return fired
+
+
+def leading(scheduler):
+    eventually(lambda: scheduler.store.is_leader)
+    return scheduler
+
+
+def now():
+    return datetime.now(timezone.utc)
+
+
+def test_a_job_of_another_scheduler_wakes_the_leader_and_fires_once(start, add, fired):
+    leader, others = leading(start()), [start(), start()]
+    for number in range(30):
+        add(others[number % 2], str(number))
+    assert fired(others[0]) == {str(number): 1 for number in range(30)}
+    assert [each.store.is_leader for each in (leader, *others)] == [True, False, False]
+    assert leader.get_jobs() == []
+
+
+def test_ties_fire_in_the_order_of_their_ids(start, add, fired):
+    scheduler, moment = start(paused=True), now()
+    for id in "cadb":
+        add(scheduler, id, run_date=moment)
+    assert [job.id for job in scheduler.get_jobs()] == list("abcd")
+    scheduler.resume()
+    assert list(fired(scheduler)) == list("abcd")
+
+
+@pytest.mark.parametrize("end", ["pause", "shutdown"])
+def test_a_paused_or_stopped_scheduler_gives_up_the_lock(start, fired, end):
+    first, second = leading(start()), start()
+    getattr(first, end)()
+    fired(leading(second))
+    assert not first.store.is_leader
+    first.resume() if end == "pause" else first.start()
+    second.shutdown()
+    fired(leading(first))
+
+
+def test_a_hung_leader_is_replaced_and_neither_fires_nor_overwrites(start, add, fired, tmp_path):
+    first, moment = start(BRIEF, paused=True), now()
+    add(first, "a", "interval", hold, hours=1, next_run_time=moment)
+    add(first, "b", run_date=moment)
+    add(first, "c", "interval", hours=1, next_run_time=moment)
+    first.resume()
+    eventually(lambda: events(tmp_path)["a"])
+    second = start()
+    assert fired(second) == {"a": 1, "b": 1, "c": 1}
+    second.pause_job("a")
+    open_gate(tmp_path)
+    assert first.get_job("a").next_run_time is None  # this waits for the end of its round
+    assert fired(second) == {"a": 1, "b": 1, "c": 1}
+
+
+@pytest.mark.parametrize(
+    "trigger", [None, IntervalTrigger(hours=1, jitter=60)], ids=["date", "jitter"]
+)
+def test_jobs_that_are_removed_during_a_round_do_not_end_it(start, add, fired, tmp_path, trigger):
+    leader, client, moment = start(paused=True), start(paused=True), now()
+    add(client, "a", trigger, hold, next_run_time=moment)
+    add(client, "b", trigger, next_run_time=moment)
+    leader.resume()
+    eventually(lambda: events(tmp_path)["a"])
+    client.remove_all_jobs()
+    open_gate(tmp_path)
+    assert (fired(client), client.get_jobs()) == ({"a": 1}, [])
+    with pytest.raises(JobLookupError):
+        leader.remove_job("a")
+
+
+def test_a_change_that_overlaps_a_run_does_not_set_the_job_back(start, add, fired):
+    client, moment = start(paused=True), now()
+    add(client, "a", "interval", hours=1, next_run_time=moment)
+    job = client.store.lookup_job("a")  # the first half of modify_job
+    fired(start())
+    job.name = "renamed"
+    client.store.update_job(job)
+    job = client.get_job("a")
+    assert (job.name, job.next_run_time) == ("renamed", moment + timedelta(hours=1))
+
+
+def test_replacing_a_job_does_not_repeat_its_latest_run(start, add, fired):
+    leader, moment = start(), now()
+    for _ in range(2):
+        add(leader, "a", "interval", hours=1, next_run_time=moment, replace_existing=True)
+        assert fired(leader) == {"a": 1}
+    assert leader.get_job("a").next_run_time == moment + timedelta(hours=1)
+
+
+def test_the_time_of_a_failover_is_not_a_misfire(start, add, fired, url):
+    for number, _ in enumerate(attempts()):  # a stall after the failover is a misfire
+        grace, lock = 2**number, database(url).lock("apscheduler:apscheduler_jobs", lease=HOUR)
+        with lock:  # as a dead leader would hold it
+            scheduler = start()
+            add(scheduler, "long ago", run_date=now() - timedelta(hours=1), misfire_grace_time=1)
+            add(
+                scheduler,
+                "a",
+                run_date=now() - timedelta(seconds=0.7 * grace),
+                misfire_grace_time=grace,
+            )
+            assert not lock.lost and not database(url).lock(lock.name).acquire(0.4 * grace)
+        if fired(scheduler) == {"a": 1}:
+            break
+        scheduler.shutdown()
+
+
+def test_a_job_that_cannot_be_loaded_is_skipped_and_kept(start, add, fired, monkeypatch, caplog):
+    client = start(paused=True)
+    add(client, "a", function="support.schedulers:hold")
+    with monkeypatch.context() as patch:
+        patch.delattr(sys.modules["support.schedulers"], "hold")
+        leader = start()
+        assert (fired(leader), leader.get_jobs()) == ({}, [])
+        assert leader.store.get_next_run_time() is None
+    assert caplog.text.count("Job 'a' is unusable") == 1
+    assert [job.id for job in client.get_jobs()] == ["a"]
+
+
+def test_a_scheduler_continues_after_an_outage(start, add, url, tmp_path, caplog):
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(velocity.serve(database(url), f"unix:{tmp_path}/s"))
+        remote = f"velocity://?socket={tmp_path}/s&timeout=0.1"
+        for _ in attempts():
+            with contextlib.suppress(velocity.UnavailableError):  # a stall exceeds the timeout
+                stack.enter_context(database(remote))
+                scheduler = start(1, url=remote)
+                break
+        add(start(paused=True), "a", "interval", seconds=0.02)
+        eventually(lambda: events(tmp_path)["a"])
+        server.close()
+        eventually(
+            lambda: "Cannot process the jobs" in caplog.text or not scheduler.store.is_leader
+        )
+        before = events(tmp_path)["a"]
+        stack.enter_context(velocity.serve(database(url), f"unix:{tmp_path}/s"))
+        eventually(lambda: events(tmp_path)["a"] > before + 1)
+        scheduler.shutdown()
+
+
+@pytest.mark.parametrize("lease", [0, "soon", None, float("inf")], ids=str)
+def test_a_wrong_lease_is_rejected(lease):
+    with pytest.raises(velocity.ConfigError, match="lease must be"):
+        JobStore("velocity://./unused", lease=lease)
+
+
+def test_settings_may_be_strings_from_a_file(url):
+    store = {"class": "velocity.apscheduler:JobStore", "url": url, "lease": "5", "name": "mine"}
+    scheduler = BackgroundScheduler(
+        {f"apscheduler.jobstores.default.{k}": v for k, v in store.items()}
+    )
+    scheduler.start(paused=True)
+    assert isinstance(scheduler._lookup_jobstore("default"), VelocityJobStore)
+    scheduler.shutdown()
+    assert "mine" in database(url).list_collections()
