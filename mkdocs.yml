@@ -112,6 +112,8 @@ nav:
           - guides/storage-backends.md
   - Integrations:
       - integrations/django.md
+      - integrations/apscheduler.md
+      - integrations/huey.md
   - Operations:
       - operations/durability.md
       - operations/backup.md
