@@ -36,7 +36,12 @@ PASSES_MIN = 204
 PLUGIN = "redis_like"
 
 # The tests that may fail, each with the reason.
-EXPLAINED: dict[str, str] = {}
+EXPLAINED = {
+    "test_scheduled": "a delayed task waits in the database, and not in a worker",
+    "test_asyncresult_forget_cancels_subscription": "inspects the subscriptions of Redis",
+    "test_asyncresult_get_cancels_subscription": "inspects the subscriptions of Redis",
+    "test_error_propagates_from_chord": "Celery expects it to fail with Redis, too",
+}
 
 
 @pytest.fixture

@@ -81,7 +81,7 @@ class Bindings:
                 return
             self._timer = None
             try:
-                self._documents.put_many(self._temporary, ttl=self._ttl)
+                self._documents.put_many(self._temporary.items(), ttl=self._ttl)
             except velocity.DatabaseClosedError:
                 return
             except velocity.VelocityError as error:

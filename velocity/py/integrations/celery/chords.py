@@ -11,7 +11,7 @@ import logging
 import math
 import random
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from celery import maybe_signature, states
@@ -30,23 +30,37 @@ logger = logging.getLogger("velocity.celery")
 Write = tuple[str, dict[str, Any], float | None]  # the id, fields and time to live of a result
 State = dict[str, Any]
 
-NEW: State = {"size": None, "added": 0, "count": 0, "joined": False}
+NEW: State = {"run": 0, "size": None, "added": 0, "count": 0, "joined": False}
 BACKOFF, BACKOFF_MAX = 0.0005, 0.1  # seconds after a conflict
 
 
 class Chord:
-    """The documents of one chord: its state, its parts, and the structure of a nested header."""
+    """The documents of one chord: its state, its parts, and the structure of a nested header.
+
+    A frozen chord can be applied again with the same ids. So the documents other than the state
+    belong to a run, whose number is in their ids.
+    """
 
     def __init__(self, backend: ResultBackend, group_id: str) -> None:
         self._backend, self._db = backend, backend.database
         self._documents = collection(self._db, CHORDS)
         self._id: str = backend.get_key_for_chord(group_id)
-        self._header, self._parts = f"{self._id}/header", f"{self._id}/part/"
         self._ttl = getattr(backend, "chord_expires", backend.expires) or None
 
-    def save_header(self, header: Any) -> None:
-        structure = self._backend.encode(header.as_tuple())
-        self._documents.put(self._header, {"structure": structure}, ttl=self._ttl)
+    def _prefix(self, state: State) -> str:
+        return f"{self._id}/{state['run']}/"
+
+    def begin(self, nested_header: Any, again: bool) -> None:
+        """Prepare a run. If the chord has already ended, begin another only if `again` is true."""
+
+        def begin(tx: velocity.Transaction, state: State) -> None:
+            if state["joined"] and again:
+                state.update(NEW, run=state["run"] + 1)
+            if nested_header is not None and not state["joined"]:
+                structure = self._backend.encode(nested_header.as_tuple())
+                tx.put(CHORDS, f"{self._prefix(state)}header", {"value": structure}, ttl=self._ttl)
+
+        self._change(begin)
 
     def set_size(self, size: int) -> None:
         self._change(lambda tx, state: state.update(size=size))
@@ -56,27 +70,25 @@ class Chord:
 
     def add_part(self, request: Any, outcome: Any, writes: Sequence[Write]) -> None:
         """Record a finished task, together with these writes of results."""
-        id = f"{self._parts}{request.id}"
         index = math.inf if request.group_index is None else request.group_index
 
         def add(tx: velocity.Transaction, state: State) -> None:
+            id = f"{self._prefix(state)}part/{index}/{request.id}"  # a header may repeat a task id
             if not (state["joined"] or tx.contains(CHORDS, id)):
-                count(tx, state)
+                state["count"] += 1
+                part = {"order": [index, state["count"]], "outcome": outcome}
+                if state["size"] is None or state["count"] < state["size"] + state["added"]:
+                    tx.put(CHORDS, id, part, ttl=self._ttl)
+                else:
+                    state["joined"] = True
+                    self._join(tx, state, request, part, writes)
             for key, fields, ttl in writes:
                 tx.put(RESULTS, key, fields, ttl=ttl)
 
-        def count(tx: velocity.Transaction, state: State) -> None:
-            state["count"] += 1
-            part = {"order": [index, state["count"]], "outcome": outcome}
-            if state["size"] is None or state["count"] < state["size"] + state["added"]:
-                tx.put(CHORDS, id, part, ttl=self._ttl)
-            else:
-                state["joined"] = True
-                parts = [*(each.to_dict() for each in self._documents.scan(self._parts)), part]
-                self._join(tx, request, parts, state["count"], writes)
-
-        if self._change(add)["joined"]:  # the state remains, so that repeated tasks are ignored
-            self._documents.delete_where({"_id": {"$gt": f"{self._id}/", "$lt": f"{self._id}0"}})
+        state = self._change(add)
+        if state["joined"]:  # the state remains, so that repeated tasks are ignored
+            prefix = self._prefix(state)
+            self._documents.delete_where({"_id": {"$gt": prefix, "$lt": f"{prefix}~"}})
 
     def _change(self, change: Callable[[velocity.Transaction, State], None]) -> State:
         """Change the state in a transaction, and return it."""
@@ -84,9 +96,10 @@ class Chord:
         while True:
             try:
                 with self._db.transaction() as tx:
-                    state = dict(tx.get(CHORDS, self._id, NEW))
-                    change(tx, state)
-                    tx.put(CHORDS, self._id, state, ttl=self._ttl)
+                    before = dict(tx.get(CHORDS, self._id, NEW))
+                    change(tx, state := dict(before))
+                    if state != before:
+                        tx.put(CHORDS, self._id, state, ttl=self._ttl)
                 return state
             except velocity.ConflictError:
                 time.sleep(random.uniform(0, backoff))
@@ -95,19 +108,21 @@ class Chord:
     def _join(
         self,
         tx: velocity.Transaction,
+        state: State,
         request: Any,
-        parts: list[dict[str, Any]],
-        count: int,
+        last_part: Mapping[str, Any],
         writes: Sequence[Write],
     ) -> None:
         """Send the callback with the results of the parts, or make it fail."""
-        if self._documents.get(self._id, NEW)["count"] != count - 1:  # before any side effect
-            raise velocity.ConflictError("another worker has changed the chord")
+        parts = [*self._documents.scan(f"{self._prefix(state)}part/"), last_part]
+        header = self._documents.get(f"{self._prefix(state)}header")
+        if self._documents.get(self._id, NEW)["count"] != state["count"] - 1:
+            raise velocity.ConflictError("the chord has changed")  # before any side effect
         callback, outbox = maybe_signature(request.chord, app=self._backend.app), Outbox(self._db)
         try:
-            if len(parts) < count:
+            if len(parts) < state["count"]:
                 raise ChordError("Results of the header have expired. Increase result_expires")
-            values = self._values(parts)
+            values = self._values(parts, header)
             with outbox.collecting():
                 callback.delay(values)
         except velocity.UnavailableError:
@@ -116,23 +131,24 @@ class Chord:
             logger.exception("chord %s failed: %r", request.group, error)
             for key, fields, ttl in writes:  # error handlers may read the header's results
                 self._db.collection(RESULTS).put(key, fields, ttl=ttl)
-            failure = (
-                error if isinstance(error, ChordError) else ChordError(f"Join error: {error!r}")
-            )
+            if not isinstance(failure := error, ChordError):
+                failure = ChordError(f"Callback error: {error!r}")
             self._backend.chord_error_from_stack(callback, failure)
         else:
             outbox.enqueue(tx)
 
-    def _values(self, parts: list[dict[str, Any]]) -> list[Any]:
-        backend, values = self._backend, {}
+    def _values(self, parts: list[Any], header: velocity.Document | None) -> list[Any]:
+        """Return the argument of the callback. Raises ChordError if a part has failed."""
+        backend, outcomes = self._backend, []
         for part in sorted(parts, key=lambda part: part["order"]):
             id, state, value = backend.decode(part["outcome"])
             if state in states.PROPAGATE_STATES:
                 cause = backend.exception_to_python(value)
                 raise ChordError(f"Dependency {id} raised {cause!r}") from cause
-            values[id] = value
-        if (header := self._documents.get(self._header)) is None:
-            return list(values.values())
+            outcomes.append((id, value))
+        if header is None:
+            return [value for _, value in outcomes]
+        values = dict(outcomes)
 
         def value_of(node: Any) -> Any:
             if isinstance(node, ResultSet):
@@ -142,4 +158,4 @@ class Chord:
             timeout = backend.app.conf.result_chord_join_timeout
             return node.get(timeout=timeout, disable_sync_subtasks=False)
 
-        return list(value_of(result_from_tuple(backend.decode(header["structure"]), backend.app)))
+        return list(value_of(result_from_tuple(backend.decode(header["value"]), backend.app)))

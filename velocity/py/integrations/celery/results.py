@@ -187,12 +187,15 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
     # --- chords ---
 
     def apply_chord(self, header_result_args: Any, body: Any, **kwargs: Any) -> None:
-        """Store the structure of a header that contains groups."""
+        """Prepare a chord, before the tasks of its header are sent."""
         group_id, members = header_result_args
-        lazy = hasattr(members, "fully_consumed")  # a generator, which must not be consumed yet
-        if not lazy and any(isinstance(member, GroupResult) for member in members):
-            header = self.app.GroupResult(group_id, members)
-            self._retried(lambda: Chord(self, group_id).save_header(header))
+        lazy = type(members) not in (list, tuple)  # a generator, which must not be consumed yet
+        nested = not lazy and any(isinstance(member, GroupResult) for member in members)
+        header = self.app.GroupResult(group_id, members) if nested else None
+        # A redelivered task sends the rest of its chain again, including a chord that has ended.
+        task = self.app.current_worker_task
+        repeated = bool(task and (task.request.delivery_info or {}).get("redelivered"))
+        self._retried(lambda: Chord(self, group_id).begin(header, again=not repeated))
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
         """Set the number of tasks that a chord waits for."""
