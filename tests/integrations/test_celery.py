@@ -13,7 +13,7 @@ import pytest
 import velocity
 from support.manual import ROOT
 from support.processes.programs import Program
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 from velocity.py.integrations.databases import database
 
 kombu = pytest.importorskip("kombu")
@@ -112,7 +112,7 @@ def test_a_chord_survives_the_kill_of_its_worker_which_is_the_owner(tmp_path, po
         with running(tmp_path, "app.py") as client:
             eventually((tmp_path / "started").exists)
             os.killpg(first.pid, signal.SIGKILL)
-            first.wait()
+            first.wait(DEADLINE)
             (tmp_path / "gate").touch()
             with running(tmp_path, *worker):
                 assert client.stdout.read() == "6\n", client.stderr.read()

@@ -69,6 +69,7 @@ def run_suite(directory, redis_port, tests):
         "PYTHONPATH": f"{directory}{os.pathsep}{ROOT}",
         "TEST_BROKER": url,
         "TEST_BACKEND": f"{PLUGIN}:ResultBackend+{url}",
+        "WORKER_LOGLEVEL": "INFO",
         "REDIS_HOST": "127.0.0.1",
         "REDIS_PORT": str(redis_port),
     }
