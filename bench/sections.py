@@ -24,6 +24,8 @@ from bench.workloads.cluster import clusters, mongodb
 from bench.workloads.columns import columns
 from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
 from bench.workloads.everyday import calls, disk, pipelines, realistic
+from bench.workloads.frameworks import measure as frameworks
+from bench.workloads.frameworks.catalog import PACKAGES as FRAMEWORK_PACKAGES
 from bench.workloads.processes import read_only, served
 from bench.workloads.queues import measure as queue_workload
 from bench.workloads.storage import backups, commits, footprint, opening, restart, space
@@ -123,6 +125,13 @@ def job_queue(options: argparse.Namespace) -> Section:
     results = queue_workload.measure(sizes, options.dir)
     peers = [*redis_versions(), *postgres_versions()]
     return Section(asdict(results), queue_workload.queue_tables(results), peers=peers)
+
+
+def task_frameworks(options: argparse.Namespace) -> Section:
+    burst, single = (max(2, round(options.block_ms * factor)) for factor in (15, 2.5))
+    results = frameworks.measure(min(7, options.rounds - 1), burst, single, options.dir)
+    peers = [*package_versions(*FRAMEWORK_PACKAGES), *redis_versions()]
+    return Section(asdict(results), frameworks.frameworks_table(results), peers=peers)
 
 
 def embedded_databases(options: argparse.Namespace) -> Section:
@@ -262,6 +271,7 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "disk": disk_costs,
     "claims": job_claims,
     "queue": job_queue,
+    "frameworks": task_frameworks,
     "embedded": embedded_databases,
     "commits": commit_throughput,
     "threads": thread_scaling,

@@ -8,6 +8,7 @@ import sys
 from importlib.metadata import requires
 
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "install", "-q"]
+PURE_PYTHON = "crontab"  # required by django-tasks-rq; it has no wheel, but nothing to compile
 EXTRA = 'extra == "peers"'
 
 
@@ -19,7 +20,7 @@ def requirements() -> list[str]:
 def main() -> None:
     for requirement in requirements():
         # A source build would require the stores' native libraries, or take half an hour.
-        command = [*PIP, "--only-binary", ":all:", requirement]
+        command = [*PIP, "--only-binary", ":all:", "--no-binary", PURE_PYTHON, requirement]
         if subprocess.run(command, check=False).returncode:
             print(f"bench: cannot install {requirement}; it will be skipped", file=sys.stderr)
 

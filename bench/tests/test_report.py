@@ -12,6 +12,7 @@ from bench.harness.timing import WrongAnswerError, run_block
 from bench.peers.registry import UNAVAILABLE, variants_of
 from bench.workloads.cluster import mongodb
 from bench.workloads.documents.reads import plain_read
+from bench.workloads.frameworks.catalog import FRAMEWORKS
 
 SMALL = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5"]
 README = "before\n<!-- bench:start -->\nold\n<!-- bench:end -->\nafter\n"
@@ -39,6 +40,11 @@ EXPECTED = {
         "| 1,000 delayed |",
         "| 1,000 leased |",
         "| Worker processes | Owner | Workers | Total |",
+    ],
+    "frameworks": [
+        "| CPU, burst | CPU, one by one | Enqueue to start, p50 |",
+        *(f"| {each.name} | VelocityDB |" for each in FRAMEWORKS if each.backends()),
+        *(["|  | Redis |"] if any("Redis" in each.backends() for each in FRAMEWORKS) else []),
     ],
     "embedded": ["| `find`, 1.7% match |", "| Call | VelocityDB | Python loop |"],
     "commits": ["| `persistent`, 64 threads |", "| Bare loop, preallocated |"],

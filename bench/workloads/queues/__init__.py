@@ -1,1 +1,1 @@
-"""The job queue, and the task frameworks that run on it."""
+"""The job queue."""
