@@ -140,6 +140,17 @@ def test_a_successor_replaces_its_task_atomically_and_only_once(huey, step):
     assert counted(huey.storage.queue) == {state: 1}
 
 
+def test_a_task_that_completes_its_own_job_keeps_its_successor(huey):
+    @huey.task(context=True)
+    def first(task):
+        with huey.storage.db.transaction() as tx:
+            tx.done(task.receipt)
+        return 1
+
+    huey.enqueue(first.s().then(huey.task()(echo)))
+    assert (work(huey), work(huey), counted(huey.storage.queue)) == (1, 1, {})
+
+
 def test_a_chord_counts_a_redelivered_member_once(huey):
     task = huey.task()(echo)
     result = huey.enqueue(chord([task.s(1), task.s(2)], task))

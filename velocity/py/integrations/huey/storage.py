@@ -114,15 +114,22 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     ) -> None:
         """Commit the writes together with the job's acknowledgement, unless its lease was lost."""
         while True:
-            with contextlib.suppress(velocity.ConflictError):
+            try:
                 with self.db.transaction() as tx:
                     write(tx)
                     if job is not None:
                         tx.done(job)
                 return
+            except velocity.ConflictError:
+                pass
+            except velocity.UnavailableError as error:
+                if job is None or error.outcome != "unknown":  # the job prevents a second commit
+                    raise
             if job is not None and not job.extend():
-                _report_lost(job)
-                return
+                if job.lost:
+                    _report_lost(job)
+                    return
+                job = None  # its task has completed it, in a transaction of its own
 
     def enqueue_once(self, key: str, prepare: Callable[[], tuple[bytes, float | None]]) -> None:
         """Add the task that `prepare` returns, unless this key was used in the last hour."""
@@ -132,7 +139,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
                 tx.put(self._counters.name, key, {"value": 1}, ttl=PERIODIC_TTL)
                 self._enqueue_in(tx, *prepare())
 
-        self._commit(write, None)
+        _resent(self._commit, write, None)
 
     def _enqueue_in(self, tx: velocity.Transaction, data: bytes, priority: float | None) -> None:
         tx.enqueue(self.queue, data, topic=TASKS, priority=_priority(priority))
@@ -357,7 +364,7 @@ def _id(key: object) -> str:
 
 
 def _resent(write: Callable[..., T], *arguments: Any) -> T:
-    """Repeat an idempotent write that a failover interrupted, which would repeat a whole task."""
+    """Repeat an idempotent write that a failover has interrupted."""
     try:
         return write(*arguments)
     except velocity.UnavailableError as error:
