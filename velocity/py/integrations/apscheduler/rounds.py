@@ -100,7 +100,7 @@ class Rounds:
         None removes the job.
         """
         if run.fields is not None and run.fields["next"] != seconds(following):
-            fields = following and self._records.stamped(next=seconds(following))
+            fields = None if following is None else self._records.stamped(next=seconds(following))
             try:
                 self._records.swap(run.job.id, run.fields["revision"], fields)
             except velocity.VelocityError as error:
