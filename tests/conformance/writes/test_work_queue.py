@@ -216,6 +216,13 @@ def test_a_listener_is_readable_while_a_claim_may_succeed(queue):
         listener.fileno()
 
 
+def test_threads_claim_while_a_listener_is_readable(queue):
+    ids = queue.put_many(range(24))
+    with queue.listener() as listener, ThreadPoolExecutor(6) as pool:
+        jobs = list(pool.map(lambda _: queue.claim(), ids[1:], timeout=DEADLINE))
+        assert is_readable(listener) and sorted(job.body for job in jobs) == list(range(23))
+
+
 def test_cancel_purge_and_age(db, queue):
     assert queue.oldest_age() == 0
     held, oldest = queue.put("held", topic="h"), queue.put("old", topic="a", priority=-1)

@@ -48,7 +48,7 @@ class _Pipe:
         if self._empty.is_set() or (topics and self._topics and {*topics}.isdisjoint(self._topics)):
             return
         with contextlib.suppress(VelocityError):  # the claim must return its jobs
-            if took_all or not self._channel.wait(self._topics, 0, self._limits):
+            if took_all or not self._channel.wait(self._topics, 0, Limits()):
                 self._drain()
 
     def _drain(self) -> None:
