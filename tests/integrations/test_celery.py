@@ -1,49 +1,28 @@
-"""The Celery transport, and real workers that are killed."""
+"""The Celery transport, result backend and scheduler, without workers."""
 
 from __future__ import annotations
 
-import contextlib
-import os
-import signal
-import subprocess
+import hashlib
+import importlib
 import sys
+from datetime import datetime, timezone
 
 import pytest
 
-import velocity
-from support.manual import ROOT
-from support.processes.programs import Program
-from support.waiting import DEADLINE, eventually
-from velocity.py.integrations.databases import database
-
 kombu = pytest.importorskip("kombu")
 pytest.importorskip("celery")
-pytest.importorskip("velocity.celery")
 
-ENVIRONMENT = os.environ | {"PYTHONPATH": str(ROOT), "PYTHONWARNINGS": ""}
-APP = """
-import os, pathlib, time
-from celery import Celery, chord
-app = Celery("app", broker="velocity://./db", backend="velocity://")
-app.conf.update(
-    broker_transport="velocity.celery:Transport", task_acks_late=True,
-    broker_transport_options={"lease": float(os.environ["LEASE"])},
-)
+from celery import Celery
+from celery.app.task import Context
 
-@app.task(name="gated")
-def gated(n):
-    pathlib.Path("started").touch()
-    while not os.path.exists("gate"):
-        time.sleep(0.02)
-    return n
+import velocity
+from support.celery_app import application
+from support.queues import HOUR, counted
+from support.waiting import DEADLINE, eventually
+from velocity.celery import Scheduler
+from velocity.py.integrations.databases import database
 
-@app.task(name="total")
-def total(numbers):
-    return sum(numbers)
-
-if __name__ == "__main__":
-    print(chord([gated.s(n) for n in range(4)], total.s())().get(timeout=170))
-"""
+LONG_AGO = datetime(2000, 1, 1, tzinfo=timezone.utc)
 
 
 @pytest.fixture
@@ -88,37 +67,107 @@ def test_urls_are_kept_and_their_tokens_are_hidden(url):
         kombu.Connection(f"{url};{url}").connect()
 
 
-@contextlib.contextmanager
-def running(directory, *arguments, lease=3600):
-    """A Python process. It is killed at the end, together with its children."""
-    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "start_new_session": True}
-    environment = ENVIRONMENT | {"LEASE": str(lease)}
-    command = [sys.executable, *arguments]
-    with Program(command, cwd=directory, env=environment, text=True, **options) as program:
-        try:
-            yield program
-        finally:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(program.pid, signal.SIGKILL)
+@pytest.fixture
+def addresses(tmp_path):
+    """The address and the socket of a server that requires the token `s3cret`."""
+    digest = hashlib.sha256(b"s3cret").hexdigest()
+    with velocity.open(access=[velocity.Grant("admin", token_hashes=[f"sha256:{digest}"])]) as db:
+        server = velocity.serve(db, "127.0.0.1:0", f"unix:{tmp_path}/socket")
+        yield {"address": server.addresses[0], "socket": tmp_path / "socket"}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
-def test_a_chord_survives_the_kill_of_its_worker_which_is_the_owner(tmp_path, pool):
-    (tmp_path / "app.py").write_text(APP)
-    worker = "-m", "celery", "-A", "app", "worker", "-c2", "-linfo", f"--pool={pool}"
-    with running(tmp_path, *worker, lease=1) as first:
-        eventually(lambda: "ready." in first.stderr.readline())
-        with running(tmp_path, "app.py") as client:
-            eventually((tmp_path / "started").exists)
-            os.killpg(first.pid, signal.SIGKILL)
-            first.wait(DEADLINE)
-            (tmp_path / "gate").touch()
-            with running(tmp_path, *worker):
-                assert client.stdout.read() == "6\n", client.stderr.read()
+@pytest.mark.parametrize("form", ["{address}?", "{address},{address}?", "?socket={socket}&"])
+def test_a_server_with_a_token_which_reports_do_not_show(tmp_path, addresses, form):
+    url = f"velocity://{form.format(**addresses)}timeout={DEADLINE}&token=s3cret"
+    with application(tmp_path, url, HOUR) as app, app.connection() as connection:
+        result = app.tasks["note"].delay("a")
+        message = connection.SimpleQueue(app.amqp.queues["celery"]).get(timeout=DEADLINE)
+        app.backend.mark_as_done(message.headers["id"], "b")
+        message.ack()
+        assert result.get(timeout=DEADLINE) == "b"
+
+        statistics = connection.info() | {"password": None}  # as in `inspect stats`
+        shown = app.bugreport(), app.conf.table(), app.backend.as_uri(), statistics
+        assert "s3cret" not in str(shown)
+        with connection.clone() as clone:
+            assert clone.connect().broker.db is database(url)
+            assert clone.as_uri(include_password=True) == url
 
 
-@pytest.mark.slow
-def test_the_example(tmp_path):
-    with running(tmp_path, str(ROOT / "examples" / "celery_app.py")) as example:
-        assert example.stdout.readline() == "285\n"
+def test_the_token_of_a_result_backend_can_be_an_option(url, addresses):
+    backend = f"velocity://{addresses['address']}?timeout={DEADLINE}"
+    with Celery(broker=url, backend=backend, set_as_current=False) as app:
+        app.conf.result_backend_transport_options = {"token": "s3cret"}
+        with app.backend.database:
+            app.backend.mark_as_done("id", 1)
+            assert app.AsyncResult("id").get(timeout=DEADLINE) == 1
+        assert "s3cret" not in app.bugreport()
+
+
+@pytest.fixture
+def app(tmp_path, url):
+    with application(tmp_path, url, HOUR) as app:
+        yield app
+
+
+def test_a_scheduler_with_outdated_entries_does_not_repeat_a_run(app, url):
+    app.conf.beat_schedule = {"a": {"task": "note", "schedule": HOUR, "last_run_at": LONG_AGO}}
+    first, second = Scheduler(app), Scheduler(app)
+    first.tick()
+    with pytest.raises(velocity.ConflictError, match="another scheduler"):
+        second.apply_entry(second.schedule["a"], second.producer)
+    first.close()
+    assert second.tick() > 0
+    second.close()
+    assert counted(database(url).queue("celery_messages")) == {"ready": 1}
+
+
+def failing_once(error):
+    """A router that raises this error for the first task."""
+    errors = [error]
+
+    def route(*arguments, **options):
+        if errors:
+            raise errors.pop()
+
+    return [route]
+
+
+@pytest.mark.parametrize(
+    ("error", "sent"),
+    [(kombu.exceptions.OperationalError, {"ready": 1}), (ValueError, {})],
+    ids=["outage", "invalid"],
+)
+def test_only_an_outage_leaves_a_run_due(app, url, error, sent):
+    app.conf.task_routes = failing_once(error())
+    app.conf.beat_schedule = {"a": {"task": "note", "schedule": HOUR, "last_run_at": LONG_AGO}}
+    scheduler = Scheduler(app)
+    scheduler.tick()
+    scheduler.tick()
+    scheduler.close()
+    assert counted(database(url).queue("celery_messages")) == sent
+    assert database(url)["celery_beat"].get("tests/a")["total_run_count"] == 1
+
+
+def test_an_outage_of_the_broker_does_not_fail_a_chord(app, url):
+    app.conf.task_routes = failing_once(kombu.exceptions.OperationalError())
+    callback = app.tasks["note"].s()
+    result = callback.freeze()
+    app.backend.set_chord_size("group", 1)
+    app.backend.mark_as_done("part", 1, Context(id="part", group="group", chord=callback))
+    assert result.state == "PENDING"
+    assert counted(database(url).queue("celery_messages")) == {"ready": 1}
+
+
+def test_a_scheduler_rejects_another_broker(app):
+    app.conf.update(broker_url="memory://", broker_transport=None)
+    with pytest.raises(velocity.ConfigError, match="requires a velocity:// broker"):
+        Scheduler(app).tick()
+
+
+def test_without_celery_the_error_names_the_extra(monkeypatch):
+    monkeypatch.setitem(sys.modules, "celery", None)
+    monkeypatch.delitem(sys.modules, "velocity.celery")
+    monkeypatch.delitem(sys.modules, "velocity.py.integrations.celery")
+    with pytest.raises(ImportError, match=r"velocitydb\[celery\]"):
+        importlib.import_module("velocity.celery")

@@ -10,7 +10,7 @@ from typing import Any
 from celery import beat
 
 import velocity
-from velocity.py.integrations.celery.outbox import Outbox
+from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import RUNS, collection
 from velocity.py.integrations.celery.transport import Transport
 
@@ -101,9 +101,19 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             if run is not None and run["total_run_count"] != entry.total_run_count:
                 raise velocity.ConflictError(f"another scheduler has sent {entry.name!r}")
             with outbox.collecting():
-                super().apply_entry(entry, producer)
+                self._publish(entry, producer)
             outbox.enqueue(tx)
             tx.put(RUNS, self._id(entry), _run_of(self.schedule[entry.name]))
+
+    def _publish(self, entry: Any, producer: Any) -> None:
+        """Celery skips a run after any error. During an outage, the run must stay due instead."""
+        self.logger.info("Scheduler: Sending due task %s (%s)", entry.name, entry.task)
+        try:
+            self.apply_async(entry, producer=producer, advance=False)
+        except beat.SchedulingError as error:
+            if isinstance(error.__context__, OUTAGES):
+                raise velocity.UnavailableError(str(error)) from error
+            logger.exception("cannot send %r, skipping this run", entry.name)
 
     def close(self) -> None:
         """Release the lock, so that another scheduler continues at once."""

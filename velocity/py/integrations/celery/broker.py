@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from dataclasses import dataclass
 from typing import Any
 
 import velocity
 from velocity.py.integrations.celery.bindings import Bindings
-from velocity.py.integrations.celery.storage import MESSAGES
+from velocity.py.integrations.celery.storage import MESSAGES, masked
 from velocity.py.integrations.databases import database
 
 LEASE = 30  # seconds
@@ -33,7 +34,15 @@ def url_of(connection: Any) -> str:
             "the broker URL must be a single string without a semicolon. List the nodes of a "
             "cluster as in velocity://HOST:PORT,HOST:PORT, and write ; in a path as %3B"
         )
-    return str(connection.hostname)
+    hidden = connection.password
+    is_hidden = isinstance(hidden, str) and masked(hidden) == connection.hostname
+    return str(hidden if is_hidden else connection.hostname)
+
+
+def hide_secrets(connection: Any) -> None:
+    """Keep a URL with secrets as the password, the one field that `inspect stats` omits."""
+    if masked(url := url_of(connection)) != url:
+        connection.hostname, connection.password = masked(url), url
 
 
 class Broker:
@@ -82,9 +91,11 @@ class Broker:
         if self.inherited:
             return
         self.bindings.stop_renewal()
-        for queue, declaration in list(self._declared.items()):
-            if declaration.exclusive:
-                self.delete(queue)
+        # Without a database, the bindings and the messages of these queues expire.
+        with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
+            for queue, declaration in list(self._declared.items()):
+                if declaration.exclusive:
+                    self.delete(queue)
 
 
 def _binding_ttl(value: Any) -> float:

@@ -19,7 +19,7 @@ from celery.exceptions import ChordError
 from celery.result import ResultSet, result_from_tuple
 
 import velocity
-from velocity.py.integrations.celery.outbox import Outbox
+from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import CHORDS, RESULTS, collection
 
 if TYPE_CHECKING:
@@ -125,8 +125,8 @@ class Chord:
             values = self._values(parts, header)
             with outbox.collecting():
                 callback.delay(values)
-        except velocity.UnavailableError:
-            raise
+        except OUTAGES as error:  # the backend retries the transaction
+            raise velocity.UnavailableError(f"cannot send the callback: {error}") from error
         except Exception as error:
             logger.exception("chord %s failed: %r", request.group, error)
             for key, fields, ttl in writes:  # error handlers may read the header's results

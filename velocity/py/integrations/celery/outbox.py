@@ -7,8 +7,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
+from kombu.exceptions import OperationalError
+
 import velocity
 from velocity.py.integrations.celery.storage import MESSAGES
+
+OUTAGES = velocity.UnavailableError, OperationalError  # a publish with retries raises the second
 
 _current: ContextVar[Outbox | None] = ContextVar("velocity_outbox", default=None)
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from contextvars import ContextVar
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from celery import states
 from celery.backends.base import KeyValueStoreBackend
@@ -35,6 +36,10 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
 
     Set `result_backend` to a URL that `velocity.from_url` accepts, or to `"velocity://"` for the
     broker's database. The methods are those of Celery's key-value backends.
+    `result_backend_transport_options` may have these keys:
+
+    - `retry_policy`: How calls are retried while the database is unavailable (default 20 times).
+    - `token`: The access token for the server in the URL.
     """
 
     key_t = str
@@ -51,6 +56,10 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
         )
         options = app.conf.result_backend_transport_options or {}
         self.retry_policy: dict[str, Any] = {**self.retry_policy, **options.get("retry_policy", {})}
+        self._url_with_token = str(url)
+        if (token := options.get("token")) is not None:  # Celery's reports show this URL's query
+            separator = "&" if "?" in self._url_with_token else "?"
+            self._url_with_token += separator + urlencode({"token": token}, quote_via=quote)
 
     def __reduce__(self, args: Any = (), kwargs: Any = None) -> Any:
         return super().__reduce__(
@@ -60,7 +69,7 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
     @property
     def database(self) -> velocity.VelocityDB:
         """The database. It is opened on first use, which is after a worker has forked its pool."""
-        return database(self.url)
+        return database(self._url_with_token)
 
     @property
     def _results(self) -> velocity.Collection:
@@ -134,7 +143,8 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
             return
         end, intervals = time.monotonic() + (math.inf if timeout is None else timeout), 0
         results = self._retried(lambda: self._results)
-        with closing(updates(results, pending, interval or INTERVAL, end)) as stream:
+        stream = updates(results, pending, interval or INTERVAL, end, self._retried)
+        with closing(stream):
             for document in stream:
                 if document is None:
                     if (intervals := intervals + 1) == max_iterations:

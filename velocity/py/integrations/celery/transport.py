@@ -7,7 +7,7 @@ from typing import Any
 from kombu.transport import virtual
 
 import velocity
-from velocity.py.integrations.celery.broker import Broker
+from velocity.py.integrations.celery.broker import Broker, hide_secrets, url_of
 from velocity.py.integrations.celery.channel import Channel
 from velocity.py.integrations.celery.dispatcher import Dispatcher
 from velocity.py.integrations.celery.storage import masked
@@ -50,10 +50,11 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
         """Return the URL for log output, by default without its token."""
-        return uri if include_password else masked(uri or "", mask)
+        return url_of(self.client) if include_password else masked(uri or "", mask)
 
     def establish_connection(self) -> Any:
         """Open the database, unless this process already has it open."""
+        hide_secrets(self.client)
         self.broker = Broker(self.client)
         self.dispatcher = Dispatcher(self.broker)
         return super().establish_connection()

@@ -1,0 +1,99 @@
+"""A Celery application whose tasks record events.
+
+`python -m support.celery_app DIRECTORY URL LEASE ARGUMENT...` runs the command `celery` for it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import sys
+from datetime import datetime, timezone
+
+import kombu.pools
+from celery import Celery, Task, signals
+from celery.beat import BeatLazyFunc
+
+from support.schedulers import hold, record
+from support.waiting import DEADLINE
+from velocity.py.integrations.databases import database
+
+PATIENT = {"max_retries": DEADLINE, "interval_start": 0.1, "interval_step": 0.2, "interval_max": 1}
+
+
+def create(directory, url, lease):
+    app = Celery("tests", broker=url, backend="velocity://", set_as_current=False)
+    app.conf.update(
+        broker_transport="velocity.celery:Transport",
+        broker_transport_options={"lease": float(lease)},
+        result_backend_transport_options={"retry_policy": PATIENT},
+        task_publish_retry_policy=PATIENT,
+        task_acks_late=True,
+        beat_scheduler="velocity.celery:Scheduler",
+    )
+
+    class HeldBeforeItsAcknowledgement(Task):
+        def after_return(self, *arguments):
+            hold(directory, "stored")
+
+    @app.task(name="note", shared=False)
+    def note(event=None):
+        record(directory, event)
+        return event
+
+    @app.task(name="long", shared=False)
+    def long():
+        hold(directory, "long")
+        return "finished"
+
+    @app.task(name="unacknowledged", shared=False, base=HeldBeforeItsAcknowledgement)
+    def unacknowledged():
+        return "b"
+
+    @app.task(name="callback", shared=False)
+    def callback(values):
+        record(directory, "callback")
+        return values
+
+    return app
+
+
+@contextlib.contextmanager
+def application(directory, url, lease):
+    """The application in the test's process. Its connections and its database end with it."""
+    with database(url), create(directory, url, lease) as app:
+        try:
+            yield app
+        finally:
+            kombu.pools.reset()
+
+
+def main(directory, url, lease, *arguments):
+    app = create(directory, url, lease)
+    sender, long_ago = [BeatLazyFunc(os.getpid)], datetime(2000, 1, 1, tzinfo=timezone.utc)
+    app.conf.beat_schedule = {
+        name: {"task": "note", "args": sender, "options": {"queue": name}, **timing}
+        for name, timing in [
+            ("often", {"schedule": 0.05}),
+            ("daily", {"schedule": 86400, "last_run_at": long_ago}),
+        ]
+    }
+
+    def ready(**details):
+        record(directory, "ready")
+
+    def note_outage(entry):
+        if "unavailable" in entry.msg:
+            record(directory, f"outage in {arguments[0]}")
+        return True
+
+    signals.worker_ready.connect(ready)
+    signals.beat_init.connect(ready)
+    logging.getLogger("velocity.celery").addFilter(note_outage)
+    app.set_current()
+    app.start(["--quiet", *arguments])
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
