@@ -5,11 +5,13 @@ Their tasks record what they do in a Redis server, which is neither the broker n
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import subprocess
 import sys
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from xml.etree import ElementTree
 
 import pytest
@@ -28,42 +30,51 @@ FILES = (
     "t/integration/test_inspect.py",
     "t/integration/test_canvas.py",
 )
+STARTS_THE_WORKER = "t/integration/test_tasks.py::test_tasks::test_basic_task"
+SHARDS = 4  # the tests mostly wait, so these run concurrently
 TIMEOUT = 3600  # seconds
 PASSES_MIN = 204
 
 # Most tests of chords are skipped unless the backend's URL begins with "redis". So the URL names the
 # backend by the path of this module.
 PLUGIN = "redis_like"
+PLUGIN_SOURCE = """
+from velocity.celery import ResultBackend
+
+def pytest_collection_modifyitems(items):
+    items[:] = items[{shard}::{shards}]
+"""
 
 # The tests that may fail, each with the reason.
 EXPLAINED = {
     "test_scheduled": "a delayed task waits in the database, and not in a worker",
     "test_asyncresult_forget_cancels_subscription": "inspects the subscriptions of Redis",
     "test_asyncresult_get_cancels_subscription": "inspects the subscriptions of Redis",
+    "test_chord_on_error": "reads the chord's keys from Redis",
+    "test_chord_header_id_duplicated_on_rabbitmq_msg_duplication": (
+        "publishes a property that is not JSON. Celery expects it to fail with Redis, too"
+    ),
     "test_error_propagates_from_chord": "Celery expects it to fail with Redis, too",
 }
 
 
-@pytest.fixture
-def redis_port(tmp_path):
-    if shutil.which("redis-server") is None:
-        pytest.skip("requires redis-server")
-    [port] = free_ports(1)
+@contextlib.contextmanager
+def redis_server(directory, port):
     command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
-    with Program(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
+    with Program(command, cwd=directory, stdout=subprocess.PIPE, text=True) as server:
         for _ in attempts():
             line = server.stdout.readline()
             assert line, "redis-server has exited"
             if "Ready to accept connections" in line:
                 break
-        yield port
+        yield
         server.kill()
 
 
-def run_suite(directory, redis_port, tests):
+def run_suite(directory, redis_port, tests, shard=0, shards=1):
     """Return the outcome of each test, by its pytest id."""
     directory.mkdir()
-    (directory / f"{PLUGIN}.py").write_text("from velocity.celery import ResultBackend\n")
+    (directory / f"{PLUGIN}.py").write_text(PLUGIN_SOURCE.format(shard=shard, shards=shards))
     url, report = f"velocity://{directory}/db", directory / "report.xml"
     environment = os.environ | {
         "PYTHONPATH": f"{directory}{os.pathsep}{ROOT}",
@@ -75,7 +86,7 @@ def run_suite(directory, redis_port, tests):
     }
     plugins = ["-p", PLUGIN, "-p", "celery.contrib.pytest", "-p", "no:cacheprovider"]
     options = ["-v", "--tb=short", f"--junitxml={report}", f"--basetemp={directory}/temporary"]
-    with open(directory / "output.txt", "w") as output:
+    with redis_server(directory, redis_port), open(directory / "output.txt", "w") as output:
         subprocess.run(
             [sys.executable, "-m", "pytest", *plugins, *options, *tests],
             cwd=source_of("celery"),
@@ -99,15 +110,25 @@ def _outcome_of(case):
 
 def unexplained(outcomes):
     failed = [id for id, outcome in outcomes.items() if outcome == "failed"]
-    return [id for id in failed if id.rpartition("::")[2] not in EXPLAINED]
+    return [id for id in failed if id.partition("[")[0].rpartition("::")[2] not in EXPLAINED]
 
 
+@pytest.mark.skipif(shutil.which("redis-server") is None, reason="requires redis-server")
 @pytest.mark.timeout(2 * TIMEOUT)
-def test_the_suite_of_celery(tmp_path, redis_port):
-    outcomes = run_suite(tmp_path / "first", redis_port, FILES)
+def test_the_suite_of_celery(tmp_path):
+    source_of("celery")  # downloads it once, for all shards
+    ports, outcomes = free_ports(SHARDS), {}
+
+    def run_shard(shard):
+        return run_suite(tmp_path / f"shard{shard}", ports[shard], FILES, shard, SHARDS)
+
+    with ThreadPoolExecutor(SHARDS) as pool:
+        for each in pool.map(run_shard, range(SHARDS)):
+            outcomes |= each
     if failed := unexplained(outcomes):  # Celery marks these tests as flaky, and also repeats them
         print("repeated:", *failed, sep="\n")
-        outcomes |= run_suite(tmp_path / "second", redis_port, failed)
+        # Some tests wait for the session's worker without requesting its fixture.
+        outcomes |= run_suite(tmp_path / "second", ports[0], [STARTS_THE_WORKER, *failed])
     counts = Counter(outcomes.values())
     print(dict(counts))
     assert not unexplained(outcomes), f"see {tmp_path}/second/output.txt"
