@@ -9,9 +9,9 @@ from datetime import datetime, timezone
 
 import pytest
 
-kombu = pytest.importorskip("kombu")
 pytest.importorskip("celery")
 
+import kombu
 from celery import Celery
 from celery.app.task import Context
 
