@@ -73,7 +73,7 @@ def main(directory, url, lease, *arguments):
     app = create(directory, url, lease)
     sender, long_ago = [BeatLazyFunc(os.getpid)], datetime(2000, 1, 1, tzinfo=timezone.utc)
     app.conf.beat_schedule = {
-        name: {"task": "note", "args": sender, "options": {"queue": name}, **timing}
+        name: {"task": "note", "args": sender, "options": {"queue": name, "retry": False}, **timing}
         for name, timing in [
             ("often", {"schedule": 0.05}),
             ("daily", {"schedule": 86400, "last_run_at": long_ago}),
