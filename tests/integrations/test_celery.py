@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import importlib
 import sys
@@ -14,11 +15,12 @@ pytest.importorskip("celery")
 import kombu
 from celery import Celery
 from celery.app.task import Context
+from kombu.asynchronous import Hub
 
 import velocity
 from support.celery_app import application
 from support.queues import HOUR, counted
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, repeat_until
 from velocity.celery import Scheduler
 from velocity.py.integrations.databases import database
 
@@ -58,6 +60,22 @@ def test_a_task_with_an_eta_waits_in_the_database(url):
         headers = {"task": "later", "eta": "2060-01-01T00:00:00+00:00"}
         connection.SimpleQueue("q").put([], headers=headers)
     assert database(url).queue("celery_messages").counts()["delayed"] == 1
+
+
+@pytest.mark.parametrize("queues", [("tasks", "w.pidbox"), ("w.pidbox", "tasks")], ids="-".join)
+def test_a_task_does_not_overtake_an_earlier_command(url, queues):
+    received = []
+    with contextlib.closing(Hub()) as hub, kombu.Connection(url) as connection:
+        for name in queues:
+            consumer = kombu.Consumer(connection.channel(), [kombu.Queue(name)], no_ack=True)
+            consumer.register_callback(lambda body, message: received.append(body))
+            consumer.consume()
+        connection.Producer().publish("revoke", routing_key="w.pidbox")
+        connection.Producer().publish("task", routing_key="tasks")
+        connection.register_with_event_loop(hub)
+        for _ in repeat_until(lambda: len(received) == 2):
+            hub.run_once()
+    assert received == ["revoke", "task"]
 
 
 def test_urls_are_kept_and_their_tokens_are_hidden(url):

@@ -12,6 +12,7 @@ from velocity.py.integrations.celery.bindings import Bindings
 from velocity.py.integrations.celery.storage import MESSAGES, masked
 from velocity.py.integrations.databases import database
 
+MAILBOX = ".pidbox"  # ends the name of the queue in which a worker receives commands
 LEASE = 30  # seconds
 MAX_ATTEMPTS = 20
 BINDING_TTL = 60  # seconds
@@ -64,7 +65,7 @@ class Broker:
 
     def declare(self, queue: str, exclusive: bool, auto_delete: bool, arguments: Any) -> None:
         # Older versions of Celery do not declare a worker's mailbox as exclusive.
-        exclusive = exclusive or (auto_delete and queue.endswith(".pidbox"))
+        exclusive = exclusive or (auto_delete and queue.endswith(MAILBOX))
         temporary = exclusive or auto_delete
         ttl: float | None = TEMPORARY_MESSAGE_TTL if temporary else None
         if (milliseconds := (arguments or {}).get("x-message-ttl")) is not None:

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import velocity
-from velocity.py.integrations.celery.broker import Broker
+from velocity.py.integrations.celery.broker import MAILBOX, Broker
 
 if TYPE_CHECKING:
     from velocity.py.integrations.celery.channel import Channel
@@ -148,7 +148,19 @@ class Dispatcher:
     def _on_readable(self, channel: Channel) -> None:
         if not channel.claimed:
             self.run(channel.claim)
+            if channel.claimed and not self._has_mailbox(channel):
+                self._deliver_commands()
             channel.deliver()
+
+    def _has_mailbox(self, channel: Channel) -> bool:
+        return any(queue.endswith(MAILBOX) for queue in self._queues.get(channel, ()))
+
+    def _deliver_commands(self) -> None:
+        """A task must not overtake an earlier command, such as its revocation."""
+        for channel in list(filter(self._has_mailbox, self._queues)):
+            self.run(channel.claim)
+            while channel.deliver() is not None:
+                pass
 
     def _on_wakeup(self) -> None:
         # One message for each turn of the loop. The solo pool runs a task during its delivery, and
