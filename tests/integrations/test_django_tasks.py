@@ -105,7 +105,8 @@ def test_coroutines_are_enqueued_and_run(url):
     ],
     ids=["exception", "long", "exit", "unserializable"],
 )
-def test_an_exception_fails_the_task_without_a_retry(url, task, args, kind, text):
+def test_an_exception_fails_the_task_without_a_retry(url, task, args, kind, text, caplog):
+    caplog.set_level("CRITICAL", "django_tasks")  # xdist cannot report a log with a surrogate
     result = run(task, *args)
     assert (result.status, error_classes(result)) == ("FAILED", [kind])
     assert result.errors[0].traceback.endswith(text) and len(result.errors[0].traceback) < 101_000
