@@ -231,6 +231,15 @@ def test_a_lock_excludes_others_and_is_not_flushed_by_them(huey, new_huey, name)
     assert not other.is_locked(name)
 
 
+def test_a_redelivered_task_waits_for_the_lock_of_its_dead_worker(huey):
+    lock = huey.lock_task("report")
+    huey.task()(lock(echo))("ran")
+    assert next_task(huey).receipt.retry()
+    abandoned = huey.storage.db.lock(f"huey:{lock._key}", lease=0.3)
+    assert abandoned.acquire(wait=0, renew=False)
+    assert work(huey) == "ran"
+
+
 def test_another_process_can_release_an_explicitly_acquired_lock(huey, new_huey):
     other = new_huey()
     huey.lock_task("report").acquire()  # no deadline: it does not wait

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -12,11 +11,10 @@ from huey import Huey, signals
 from huey.api import ResultGroup, Task
 
 import velocity
-from velocity.py.integrations.huey.locks import Holders, LeasedLock
+from velocity.py.integrations.huey.locks import Holders, LeasedLock, executing
 from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage
 
 _TOPICS = [TASKS, SCHEDULE]
-_executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
 
 
 class VelocityHuey(Huey):  # type: ignore[misc]
@@ -52,7 +50,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
         if (key := vars(task).pop("_periodic_key", None)) is not None:
             self.storage.enqueue_once(key, lambda: self._prepare(task))
         else:
-            running = _executing.get()
+            running = executing.get()
             previous = running if running is not None and task is running.on_complete else task
             self.storage.enqueue(*self._prepare(task), previous.receipt)
             previous.receipt = None
@@ -107,7 +105,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
 
     def _check_chord(self, cc: Any, value: Any) -> None:
         """Huey's own version would count a member twice if it is delivered twice."""
-        if not self._is_queued or (member := _executing.get()) is None:
+        if not self._is_queued or (member := executing.get()) is None:
             super()._check_chord(cc, value)
             return
 
@@ -140,7 +138,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
 
     def execute(self, task: Any, timestamp: datetime | None = None) -> Any:
         """Run a task. If it is interrupted, it returns to the queue at once."""
-        job, token = task.receipt, _executing.set(task)
+        job, token = task.receipt, executing.set(task)
         try:
             value = super().execute(task, timestamp)
         except BaseException as error:
@@ -148,7 +146,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
                 _abandon(job, error)
             raise
         finally:
-            _executing.reset(token)
+            executing.reset(token)
         if job is not None and task.receipt is None:
             job.release()  # does nothing if the job was replaced
         return value

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import threading
+from contextvars import ContextVar
 from typing import Any
 
 from huey.api import TaskLock
@@ -13,6 +14,8 @@ import velocity
 from velocity.py.integrations.huey.storage import VelocityStorage
 
 NAME_MAX = 255  # bytes
+
+executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
 
 # The locks that this process holds, by Huey's key and the holding thread or greenlet.
 Holders = dict[tuple[str, int], tuple[velocity.Lock, threading.Timer | None]]
@@ -38,7 +41,10 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
         return storage.db.lock(name, lease=storage.lease)
 
     def _take(self, lock: velocity.Lock) -> None:
-        if lock.acquire(wait=0):
+        # The lock of a dead worker may outlast the lease of its task, by up to one lease.
+        job = getattr(executing.get(), "receipt", None)
+        redelivered = job is not None and job.attempts > 1
+        if lock.acquire(wait=self._huey.storage.lease if redelivered else 0):
             if not super().is_locked():
                 return
             lock.release()
