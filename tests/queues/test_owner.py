@@ -167,6 +167,16 @@ def test_a_fork_renews_its_own_jobs_and_not_those_of_its_parent(owner):
     assert run_in_fork(in_child) == "" and not inherited.done() and counted(queue) == {}
 
 
+def test_a_fork_that_leaves_a_with_block_frees_neither_lock_nor_job(owner):
+    queue = owner.queue("jobs", lease=HOUR)
+    queue.put("a")
+    with ExitStack() as blocks:
+        lock = blocks.enter_context(owner.lock("a", lease=HOUR))
+        blocks.enter_context(queue.claim())
+        assert run_in_fork(blocks.close) == "" and lock.locked() and counted(queue) == {"held": 1}
+    assert not lock.locked() and counted(queue) == {}
+
+
 def test_leases_and_delays_use_the_owners_clock(owner, address, monkeypatch):
     wrong = time.time_ns() + 24 * HOUR * 10**9
     monkeypatch.setattr(time, "time_ns", lambda: wrong)  # the owner's clock is the core's

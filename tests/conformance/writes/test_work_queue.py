@@ -300,6 +300,7 @@ def test_invalid_arguments_change_nothing(db, queue):
     for call in (
         lambda: queue.put(1, id=""),
         lambda: queue.put(object()),
+        lambda: queue.put(bytes(2**24 - 200)),  # a document could hold it, but not also its claim
         lambda: queue.put_many([1, object()]),
     ):
         with pytest.raises(velocity.SchemaError):

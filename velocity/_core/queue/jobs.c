@@ -6,6 +6,7 @@
 #include "value/value_write.h"
 #include "write/apply.h"
 
+#define JOB_SIZE_MAX (15 << 20)         /* bytes, as in store.py */
 #define CLAIM_BYTES ((size_t)16 << 20)  /* a claim ends once its jobs exceed this size */
 #define SHORT_WRITES 16u                /* writes of a call that must not block */
 
@@ -78,6 +79,7 @@ static vel_status build_puts(vel_queue *q, const job_input *jobs, uint32_t count
         const job_input *job = &jobs[i];
         uint64_t hash = engine_hash(q->e, job->id, job->id_size);
         size_t at = bodies->size;
+        if (job->fields_end - job->fields > JOB_SIZE_MAX) return VEL_MISMATCH;
         fields_open(&own, q->c->names);
         add_text(&own, "state", due > now ? "delayed" : "ready");
         add_int(&own, "due", due);

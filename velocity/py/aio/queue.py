@@ -85,6 +85,7 @@ class AsyncJob(AsyncWrapper[Job]):
         return f"<velocity.aio.AsyncJob of {self._sync!r}>"
 
     async def __aenter__(self) -> AsyncJob:
+        self._sync.__enter__()
         return self
 
     async def __aexit__(

@@ -76,7 +76,8 @@ class Channel:
         self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
-        self.close()
+        if hasattr(self, "socket"):  # an interrupt may have ended __init__
+            self.close()
 
     def peer_names(self) -> list[str]:
         """Return the names that the peer's certificate authenticates, or none without TLS.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from types import TracebackType
@@ -80,7 +81,7 @@ class Job:
     """
 
     __slots__ = (
-        "__weakref__", "_lease", "_length", "_lost", "_queue", "_renewer", "_token",
+        "__weakref__", "_lease", "_length", "_lost", "_pid", "_queue", "_renewer", "_token",
         "attempts", "body", "fence", "id", "priority", "topic",
     )  # fmt: skip
 
@@ -102,6 +103,7 @@ class Job:
     ) -> None:
         self.id, self.topic, self.body, self.priority, self.attempts, self.fence = claimed
         self._queue, self._token, self._length, self._renewer = queue, token, length, renewer
+        self._pid = 0  # of the process that has entered its `with` block
         self._lost: bool | None = None  # None until it is settled, or found to be lost
         # A job from a receipt has no known lease: its first holder may be renewing it.
         self._lease = Lease(renewer, self.id, token, length, granted) if granted else None
@@ -113,6 +115,7 @@ class Job:
         raise TypeError("a job cannot be pickled. Send its receipt, and pass that to Queue.job")
 
     def __enter__(self) -> Job:
+        self._pid = os.getpid()
         return self
 
     def __exit__(
@@ -121,6 +124,8 @@ class Job:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        if self._pid != os.getpid():  # a child that was forked within the block
+            return
         try:
             if error is None:
                 self.done()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from types import TracebackType
 from typing import TYPE_CHECKING
 
@@ -37,6 +38,7 @@ class Lock:
         duration("lease", lease, SECONDS_MIN, ConfigError)
         self._db, self._name, self._lease = db, checked_topic(name, "name"), lease
         self._job: Job | None = None  # of the latest acquisition
+        self._pid = 0  # of the process that made it
 
     def __repr__(self) -> str:
         return f"<velocity.Lock {self._name!r}>"
@@ -51,7 +53,8 @@ class Lock:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self.release()
+        if self._pid == os.getpid():  # not in a child that was forked within the block
+            self.release()
 
     @property
     def name(self) -> str:
@@ -95,7 +98,7 @@ class Lock:
         if queue._channel.jobs.get(name) is None:  # it stays forever, to preserve the fence
             queue.put(None, topic=name, id=name)
         if jobs := queue._claim(1, name, wait, None, renew, limits):
-            [self._job] = jobs
+            self._job, self._pid = jobs[0], os.getpid()
         return jobs
 
     def release(self) -> bool:

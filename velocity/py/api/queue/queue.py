@@ -88,7 +88,7 @@ class Queue:
         """Add a job, and return its id.
 
         Args:
-            body: Any value that a document's field can hold, such as a dict or bytes.
+            body: Any value that a document's field can hold, of up to 15 MiB.
             topic: The topic, of up to 255 bytes. Workers choose the topics that they claim from.
             priority: Jobs with a higher priority are claimed first. Otherwise they are claimed in
                 the order in which they became ready.

@@ -20,10 +20,13 @@ from velocity._core.errors import (
     DuplicateKeyError,
     HistoryLostError,
     NotFoundError,
+    SchemaError,
     VelocityError,
 )
+from velocity._core.foreign import plain
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue.arguments import SECOND
+from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -35,6 +38,7 @@ Claimed = list[Any]  # id, topic, body, priority, attempts, fence
 NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
 TIMED = {"state": {"$in": ["delayed", "held"]}}
 ORDER = ["-priority", "due", "sequence"]
+JOB_SIZE_MAX = 15 << 20  # bytes: its document must have space for a claim and an error
 CLAIM_BYTES = 16 << 20  # a claim ends once its jobs exceed this size
 PROMOTIONS = 256  # due jobs in one batch
 POLL = 0.05  # seconds between two checks on a backend without change streams
@@ -55,7 +59,7 @@ class JobStore:
     def put(self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int) -> bool:
         """Insert (id, fields) pairs atomically. Return False if one of the ids exists."""
         now = self.time()
-        new = [(id, scheduled(fields, now, delay, at, n)) for n, (id, fields) in enumerate(jobs)]
+        new = [(id, self.new_job(each, now, delay, at, n)) for n, (id, each) in enumerate(jobs)]
         try:
             if len(new) == 1:
                 self.jobs.insert(*new[0], ttl=ttl / SECOND or None)
@@ -64,6 +68,20 @@ class JobStore:
         except DuplicateKeyError:
             return False
         return True
+
+    def new_job(
+        self, fields: Mapping[str, Any], now: int, delay: int, at: int, position: int = 0
+    ) -> dict[str, Any]:
+        """Return the document of a new job, which is at this position in its batch."""
+        fields = plain(fields, self.jobs._backend.default)
+        if (size := len(encoded(dict(fields)))) > JOB_SIZE_MAX:
+            raise SchemaError(
+                f"a job must be at most {JOB_SIZE_MAX:,} bytes, got {size:,}. Store the data "
+                "elsewhere, and put a reference to it"
+            )
+        due = max(now + delay, at)
+        state = "delayed" if due > now else "ready"
+        return {**fields, "state": state, "due": due, "sequence": now + position}
 
     def claim(
         self,
@@ -223,15 +241,6 @@ class JobStore:
 
     def close(self) -> None:
         """Release what the renewals use."""
-
-
-def scheduled(
-    fields: Mapping[str, Any], now: int, delay: int, at: int, position: int = 0
-) -> dict[str, Any]:
-    """Return the document of a new job, which is at this position in its batch."""
-    due = max(now + delay, at)
-    state = "delayed" if due > now else "ready"
-    return {**fields, "state": state, "due": due, "sequence": now + position}
 
 
 def ready_in(topics: Sequence[str]) -> dict[str, Any]:

@@ -9,7 +9,6 @@ from velocity.py.api.queue.arguments import SECOND, job_fields, timing
 from velocity.py.api.queue.channel import new_job_id
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
-from velocity.py.api.queue.store import scheduled
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -36,7 +35,8 @@ def enqueue(
     job_id: str = new_job_id() if id is None else id
     if tx.contains(queue.name, job_id):
         return None
-    fields = scheduled(fields, queue._channel.store.time(), delay, at)
+    store = queue._channel.store
+    fields = store.new_job(fields, store.time(), delay, at)
     tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
     return job_id
 

@@ -96,7 +96,8 @@ class Leadership:
                     failing = False
                     self._lead(term)
             except Exception as error:
-                if not failing and self._is_running():
+                is_exiting = type(error) is velocity.DatabaseClosedError
+                if not (failing or is_exiting) and self._is_running():
                     self._logger.warning("Cannot run the jobs of this store, retrying: %s", error)
                 failing = True
                 self._stopped.wait(RETRY)
