@@ -15,32 +15,36 @@
 
 #define COLLECTION_NAME_MAX 255u
 
+/* The order avoids padding, since a dropped collection keeps its struct until the engine closes. */
 typedef struct vel_collection {
     /* Constant after creation. */
     uint32_t id;              /* never reused after a drop */
     uint32_t index;           /* in vel_engine.collections */
     char *name;               /* UTF-8, NUL-terminated */
+    vel_names *names;
     uint32_t name_size;       /* bytes */
     uint8_t level;            /* consistency: 0 local .. 3 strong */
-    vel_names *names;
+    /* Used only by the thread that applies a replicated log (write/replica.h). */
+    bool tracked;             /* `checksum` is maintained */
+    uint64_t checksum;
     /* Guarded by commit_lock; `dropped`, `documents` and `change_count` are read with atomics. */
     vel_table table;
     /* Atomic: the partitions that are not resident (keydir/partition.h); NULL if there are none. */
     struct vel_partitions *partitions;
     uint64_t partition_seq;   /* atomic: changes when documents are faulted in or evicted */
     struct tag_filter *filter;  /* owned; may be NULL (keydir/tag_filter.h) */
-    uint32_t keydir;          /* keyspace of its keydir; 0: none */
-    bool records_keydir;      /* keydir changes are recorded in the write buffer */
     uint32_t partition_pins;  /* atomic: pins that block eviction (keydir/partition.h) */
+    uint32_t keydir;          /* keyspace of its keydir; 0: none */
     uint64_t documents;       /* including those that are not resident */
     uint64_t cached;          /* documents in the cache, in bounded modes */
+    bool records_keydir;      /* keydir changes are recorded in the write buffer */
+    bool listed;              /* in the current or next manifest; also needs manifest_lock */
     uint32_t handles;         /* atomic: Python references; after a drop the last frees `names` */
     uint32_t names_logged;    /* names 1..names_logged are in the log or the manifest */
     uint32_t ready;           /* atomic: the Python layer has installed its schema */
     uint32_t dropped;         /* being created, or dropped: must not be used */
-    bool listed;              /* in the current or next manifest; also needs manifest_lock */
-    uint8_t *metadata;        /* malloc'ed or NULL; the Python layer's; also needs manifest_lock */
     uint32_t metadata_size;
+    uint8_t *metadata;        /* malloc'ed or NULL; the Python layer's; also needs manifest_lock */
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
     uint64_t checked_changes;  /* atomic: change_count when columns were last considered */
     uint64_t change_count;    /* incremented by each applied operation */
@@ -65,9 +69,6 @@ typedef struct vel_collection {
     /* change_count before and after the latest consecutive removals by expiry or eviction. */
     uint64_t automatic_begin, automatic_end;
     vel_waiters waiters;      /* for the jobs of a queue; commit_lock */
-    /* Used only by the thread that applies a replicated log (write/replica.h). */
-    bool tracked;             /* `checksum` is maintained */
-    uint64_t checksum;
 } vel_collection;
 
 VEL_INLINE bool collection_dropped(const vel_collection *c) {
