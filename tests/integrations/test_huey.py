@@ -236,7 +236,7 @@ def test_a_redelivered_task_waits_for_the_lock_of_its_dead_worker(huey):
     huey.task()(lock(echo))("ran")
     assert next_task(huey).receipt.retry()
     abandoned = huey.storage.db.lock(f"huey:{lock._key}", lease=0.3)
-    assert abandoned.acquire(wait=0, renew=False)
+    assert abandoned.acquire(0, renew=False)
     assert work(huey) == "ran"
 
 

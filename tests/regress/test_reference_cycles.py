@@ -25,26 +25,29 @@ def test_collecting_a_database_with_a_partial_index_does_not_crash():
         gc.collect()
 
 
+def live_filters():
+    """isinstance would evaluate other libraries' lazy objects."""
+    return [each for each in gc.get_objects() if issubclass(type(each), Filter)]
+
+
 def test_index_filter_is_hidden_from_the_garbage_collector():
     """The collector treats objects that the engine hides from it as alive, and does not
     clear them."""
-    others = {
-        id(o): o for o in gc.get_objects() if isinstance(o, Filter)
-    }  # left by earlier tests and not collected yet
+    others = {id(o): o for o in live_filters()}  # left by earlier tests and not collected yet
     with velocity.open() as db:
         users = db.create_collection("users")
         users.create_index(["name"], where={"age": {"$gt": 1}})
-        [filter] = [o for o in gc.get_objects() if isinstance(o, Filter) and id(o) not in others]
+        [filter] = [o for o in live_filters() if id(o) not in others]
         [entry] = [o for o in gc.get_referrers(filter) if isinstance(o, tuple)]
         [filters] = [o for o in gc.get_referrers(entry) if isinstance(o, dict) and "entry" not in o]
         assert not [o for o in gc.get_referrers(filters) if isinstance(o, Engine)]
 
 
 def test_index_filters_are_freed_with_their_collection():
-    others = {id(o): o for o in gc.get_objects() if isinstance(o, Filter)}
+    others = {id(o): o for o in live_filters()}
     with velocity.open() as db:
         for _ in range(20):
             db.create_collection("users").create_index(["name"], where={"age": {"$gt": 1}})
             db.drop_collection("users")
         gc.collect()
-        assert not [o for o in gc.get_objects() if isinstance(o, Filter) and id(o) not in others]
+        assert not [o for o in live_filters() if id(o) not in others]

@@ -49,9 +49,7 @@ def test_asyncio_has_each_method(kind, mirror):
     for name in sorted(methods(kind) - {"memoize", "transaction"}):
         method = getattr(mirror, name)
         is_async = inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method)
-        assert is_async or name in ("watch", "cursor", "aggregate_cursor"), (
-            name
-        )  # watch returns an asynchronous iterator
+        assert is_async or name in ("watch", "cursor", "aggregate_cursor", "lock"), name
         own = list(method_signature(getattr(kind, name), first=("self",)).parameters)
         assert parameters(method) == own, name
         assert method.__name__ == name
@@ -66,5 +64,5 @@ def test_help_shows_the_generated_methods():
 
 def test_transaction_has_the_document_methods():
     assert {"get", "get_many", "insert", "add", "put", "update", "replace", "delete"} <= TRANSACTION
-    for name in sorted(TRANSACTION - {"commit", "rollback"}):
+    for name in sorted(TRANSACTION - {"commit", "rollback", "enqueue", "done"}):
         assert parameters(getattr(Transaction, name))[:2] == ["self", "collection"], name

@@ -60,8 +60,8 @@ def reject_url(data_dir: str) -> None:
     has_password = re.search(r"^/?[^/]*:.*@|\?.*password=", rest, re.IGNORECASE)
     if has_password or scheme.strip().lower() in _schemes():
         raise ConfigError(
-            f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.from_url, or to "
-            "--connect on the command line"
+            f"data_dir must be a path, got a {scheme}:// URL. Pass it to velocity.from_url or "
+            "velocity.connect, or to --connect on the command line"
         )
 
 
