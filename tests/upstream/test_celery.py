@@ -33,7 +33,7 @@ FILES = (
 STARTS_THE_WORKER = "t/integration/test_tasks.py::test_tasks::test_basic_task"
 SHARDS = 4  # the tests mostly wait, so these run concurrently
 TIMEOUT = 3600  # seconds
-PASSES_MIN = 204
+PASSES_MIN = 300
 
 # Most tests of chords are skipped unless the backend's URL begins with "redis". So the URL names the
 # backend by the path of this module.
@@ -50,6 +50,7 @@ EXPLAINED = {
     "test_scheduled": "a delayed task waits in the database, and not in a worker",
     "test_asyncresult_forget_cancels_subscription": "inspects the subscriptions of Redis",
     "test_asyncresult_get_cancels_subscription": "inspects the subscriptions of Redis",
+    "test_revoked_by_headers_complex_canvas": "exceeds its 20 seconds with Redis, too",
     "test_chord_on_error": "reads the chord's keys from Redis",
     "test_chord_header_id_duplicated_on_rabbitmq_msg_duplication": (
         "publishes a property that is not JSON. Celery expects it to fail with Redis, too"
