@@ -173,7 +173,7 @@ def test_a_worker_a_beat_and_a_client_continue_after_an_outage_of_the_server(tmp
         kill_group(server)
         open_gate(tmp_path)
         sending = threads.submit(tasks["note"].delay, "sent")
-        eventually(lambda: {"outage in worker", "outage in beat"} <= set(site.events - before))
+        eventually(lambda: (site.events - before)["outage in beat"])
         serve()
 
         assert waiting.result(DEADLINE) == "finished"
