@@ -173,6 +173,7 @@ def test_a_worker_a_beat_and_a_client_continue_after_an_outage_of_the_server(tmp
         kill_group(server)
         open_gate(tmp_path)
         sending = threads.submit(tasks["note"].delay, "sent")
+        # The worker logs no warning if Celery is already retrying a heartbeat in its event loop.
         eventually(lambda: (site.events - before)["outage in beat"])
         serve()
 
