@@ -1,13 +1,18 @@
-"""Downloads the source distributions that contain the frameworks' own test suites."""
+"""Downloads the source distributions that contain the frameworks' own test suites, and runs them."""
 
 from __future__ import annotations
 
+import os
+import re
 import subprocess
 import sys
 import tarfile
 import tempfile
 from importlib.metadata import version
 from pathlib import Path
+
+from support.manual import ROOT
+from support.waiting import DEADLINE
 
 CACHE = Path(__file__).parents[2] / "build" / "upstream"
 DOWNLOAD_TIMEOUT = 600  # seconds
@@ -26,3 +31,19 @@ def source_of(distribution: str) -> Path:
                 archive.extractall(Path(scratch, "source"), filter="data")
             next(Path(scratch, "source").iterdir()).rename(target)
     return target
+
+
+def run_suite(suite: str, distribution: str, passes_min: int, directory: Path) -> None:
+    """Run a test module that imports the tests of a distribution. None of them may fail."""
+    (directory / "test_suite.py").write_text(suite)
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "--tb=short", f"--basetemp={directory}/temporary"],
+        cwd=directory,
+        env=os.environ | {"PYTHONPATH": f"{source_of(distribution)}{os.pathsep}{ROOT}"},
+        capture_output=True,
+        text=True,
+        timeout=DEADLINE,
+    )
+    assert done.returncode == 0, done.stdout
+    assert int(re.search(r"(\d+) passed", done.stdout)[1]) >= passes_min, done.stdout
+    print(done.stdout.splitlines()[-1])

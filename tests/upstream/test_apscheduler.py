@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import re
-import subprocess
-import sys
-
 import pytest
 
-from support.manual import ROOT
-from support.upstream import source_of
-from support.waiting import DEADLINE
+from support.upstream import run_suite
 
 pytest.importorskip("apscheduler")
 
@@ -46,15 +39,4 @@ PASSES_MIN = 48
 
 
 def test_the_suite_of_apscheduler(tmp_path):
-    (tmp_path / "test_suite.py").write_text(SUITE)
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "--tb=short", f"--basetemp={tmp_path}/temporary"],
-        cwd=tmp_path,
-        env=os.environ | {"PYTHONPATH": f"{source_of('apscheduler')}{os.pathsep}{ROOT}"},
-        capture_output=True,
-        text=True,
-        timeout=DEADLINE,
-    )
-    assert done.returncode == 0, done.stdout
-    assert int(re.search(r"(\d+) passed", done.stdout)[1]) >= PASSES_MIN, done.stdout
-    print(done.stdout.splitlines()[-1])
+    run_suite(SUITE, "apscheduler", PASSES_MIN, tmp_path)
