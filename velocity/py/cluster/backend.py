@@ -149,6 +149,18 @@ class NodeBackend(EmbeddedBackend):
             self._on_failure()
         enter_cluster(node, cluster, timeout)
 
+    def serve_clients(self, listener: Listener) -> ThreadServer:
+        """Serve clients, but not other nodes, on a further socket. The caller closes the server."""
+        server = ThreadServer(
+            VelocityDB(backend=self),
+            listener.socket,
+            peers=lambda channel, hello: None,
+            execute=self._serve_call,
+            cluster_id=lambda: self.node.replica.members.cluster,
+        )
+        self.admin.servers.append(server)
+        return server
+
     def _on_failure(self) -> None:
         self.sender.stop()
         self.sender.join()

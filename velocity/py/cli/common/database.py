@@ -10,8 +10,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from velocity._core.errors import (
+    ConfigError,
     DatabaseLockedError,
     NotFoundError,
+    PermissionDeniedError,
     UnavailableError,
     VelocityError,
 )
@@ -24,6 +26,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import (
     CONNECT_TIMEOUT,
     DEFAULT_MODE,
+    TOKEN_VARIABLE,
     address_of_server,
     data_dir,
     tls_of,
@@ -31,9 +34,10 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.client.connection import connected_to
+from velocity.py.cluster.offline import OfflineAdmin
 from velocity.py.records.enums import Consistency
-from velocity.py.shared.owner import SOCKET
-from velocity.py.wire.addresses import UNIX, address_of
+from velocity.py.shared.owner import socket_of
+from velocity.py.wire.addresses import UNIX
 
 MANIFEST = "MANIFEST"  # the file that marks a data directory
 MONGODB = "mongodb://", "mongodb+srv://"
@@ -81,14 +85,39 @@ def open_database(
         return db
 
 
-def through_owner(path: str, token: str | None) -> VelocityDB | None:
-    """Connect to the process that owns a directory. Return None if it accepts no connections."""
-    address = address_of(f"unix:{os.path.join(path, SOCKET)}")
+def through_owner(path: str, token: str | None, timeout: float = TIMEOUT) -> VelocityDB | None:
+    """Connect to the process that owns a directory. Return None if it has no socket there."""
+    address = socket_of(path)
     try:
-        connected_to(address, TIMEOUT).close()
-    except OSError:
+        connected_to(address, timeout).close()
+    except (OSError, ConfigError):  # or the path is too long for a socket
         return None
-    return connect(address.text, timeout=TIMEOUT, token=token)
+    try:
+        db = connect(address.text, timeout=timeout, token=token)
+    except PermissionDeniedError as error:
+        raise PermissionDeniedError(
+            f"{error}. Pass a token with --token-file or {TOKEN_VARIABLE}, or use --connect with a "
+            "client certificate"
+        ) from None
+    if db.config.read_only:  # a server that follows the files itself
+        db.close()
+        return None
+    return db
+
+
+def through_node(admin: OfflineAdmin) -> VelocityDB:
+    """Connect to a node at its recorded address, which may belong to another server by now."""
+    address, cluster_id = admin.identity()
+    if address is None:
+        raise NotFoundError("the cluster has not recorded its address yet")
+    db = connect(address)
+    try:
+        if db.cluster._ask("number") != cluster_id:
+            raise NotFoundError(f"{address} belongs to another cluster")
+    except BaseException:
+        db.close()
+        raise
+    return db
 
 
 def connect_to(

@@ -7,11 +7,15 @@ from contextlib import suppress
 
 from velocity._core.errors import NotFoundError, UnavailableError, VelocityError
 from velocity.py.api.collection import Collection
-from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
-from velocity.py.cli.common.database import open_database, warn_if_unreplicated
+from velocity.py.cli.common.database import (
+    open_database,
+    through_node,
+    through_owner,
+    warn_if_unreplicated,
+)
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.options import data_dir
+from velocity.py.cli.common.options import data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
 
 
@@ -23,36 +27,24 @@ def open_for_writing(options: argparse.Namespace, create: bool = False) -> Veloc
     db = open_database(options, create)
     if (admin := offline_admin(db)) is None:
         return db
+    path = data_dir(options)
     with db:
         if not admin.is_running():
             raise InputError(
-                f"{data_dir(options)}: the data directory of a stopped cluster node is read-only, "
-                "because the other nodes would miss the write. Start it, then retry or connect to "
-                "the node with --connect"
+                f"{path}: the data directory of a stopped cluster node is read-only, because the "
+                "other nodes would miss the write. Start it, then retry or connect to the node "
+                "with --connect"
             )
-        address, cluster_id = admin.identity()
-    try:
-        return _connect_to_member(address, cluster_id)
-    except VelocityError as error:
-        raise InputError(
-            f"{data_dir(options)}: cannot reach the node that has this directory open: {error}. "
-            "Use --connect with its address, and --tls-ca, --tls-cert and --tls-key if it "
-            "requires TLS"
-        ) from None
-
-
-def _connect_to_member(address: str | None, cluster_id: int) -> VelocityDB:
-    """Connect to a recorded address, which may belong to another server by now."""
-    if address is None:
-        raise NotFoundError("the cluster has not recorded its address yet")
-    db = connect(address)
-    try:
-        if db.cluster._ask("number") != cluster_id:
-            raise NotFoundError(f"{address} belongs to another cluster")
-    except BaseException:
-        db.close()
-        raise
-    return db
+        if (node := through_owner(path, token_of(options))) is not None:
+            return node
+        try:
+            return through_node(admin)
+        except VelocityError as error:
+            raise InputError(
+                f"{path}: cannot reach the node that has this directory open: {error}. Use "
+                "--connect with its address, and --tls-ca, --tls-cert and --tls-key if it "
+                "requires TLS"
+            ) from None
 
 
 def collection_to_write(options: argparse.Namespace, db: VelocityDB, name: str) -> Collection:

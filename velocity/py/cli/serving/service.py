@@ -18,6 +18,7 @@ from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.settings import warn
+from velocity.py.cli.serving.directory_socket import node_serving_directory, serve_directory
 from velocity.py.cli.serving.options import server_tls
 from velocity.py.cli.serving.signals import Signals, handling_signals
 from velocity.py.config.settings import Config
@@ -125,6 +126,8 @@ def _open_server(options: argparse.Namespace, config: Config) -> Iterator[Servic
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
     with handling_signals() as signals, _web_ui(options, config) as page, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
+            if not (config.read_only or config.share):  # a shared directory has its socket
+                serve_directory(options, db, checked)
             yield Service(options, db, server.addresses, page, signals)
 
 
@@ -135,10 +138,8 @@ def _open_node(options: argparse.Namespace, config: Config, address: str) -> Ite
         with signals.exiting():  # joining a cluster can take long
             db = VelocityDB(config)
         backend: Any = db._backend
-        try:
+        with db, node_serving_directory(options, db):
             yield Service(options, db, [address], page, signals, backend.node)
-        finally:
-            db.close()
 
 
 def _web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManager[Any]:
