@@ -6,7 +6,6 @@ strings: lists and objects as JSON, datetimes as ISO 8601.
 
 from __future__ import annotations
 
-import io
 import math
 import re
 import shutil
@@ -23,8 +22,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import dump_json, to_plain
-from velocity.py.cli.formats.cells import guarded
-from velocity.py.cli.formats.csv_rows import writer
+from velocity.py.cli.formats import csv_writer
 from velocity.py.cli.formats.extended_json import EXTENDED
 from velocity.py.cli.formats.json_values import msgpack
 from velocity.py.cli.formats.sqlite import quoted
@@ -46,7 +44,9 @@ def write(file: IO[bytes], format: str, collections: Sequence[Collection], id_fi
             for _, document in _documents(collection, id_field):
                 file.write(pack(document))
     elif format in ("csv", "tsv"):
-        _delimited(file, collections[0], id_field, "\t" if format == "tsv" else ",")
+        names = _column_names(collections[0], id_field)
+        rows = _documents(collections[0], id_field)
+        csv_writer.write(file, names, rows, "\t" if format == "tsv" else ",")
     elif format == "yaml":
         write_list(file, (document for _, document in _documents(collections[0], id_field)))
     elif format == "xlsx":
@@ -126,26 +126,6 @@ def _scalar(value: Any) -> Any:
     if value is None or isinstance(value, (int, float, str)):
         return value
     return dump_json(value)
-
-
-def _delimited(file: IO[bytes], collection: Collection, id_field: str, separator: str) -> None:
-    """Write CSV or TSV in UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
-    names = _column_names(collection, id_field)
-    text = io.TextIOWrapper(file, "utf-8-sig", newline="")
-    rows = writer(text, delimiter=separator)
-    rows.writerow(map(guarded, names))
-    for _, document in _documents(collection, id_field):
-        rows.writerow([_cell(document.get(name)) for name in names])
-    text.detach()
-
-
-def _cell(value: Any) -> Any:
-    if isinstance(value, bool):
-        return str(value).lower()
-    text = _scalar(value)
-    if isinstance(text, float) and "." not in (short := repr(text)):
-        return short.replace("e", ".0e")  # 1e+300 could be read as an identifier
-    return guarded(text) if isinstance(text, str) else text
 
 
 def _workbook(file: IO[bytes], collections: Sequence[Collection], id_field: str) -> None:
