@@ -1,0 +1,135 @@
+"""The documents that export writes, and the warnings about what their format cannot hold."""
+
+from __future__ import annotations
+
+import pickle
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from datetime import datetime
+from typing import IO, Any
+
+from velocity._core.document import Document
+from velocity.py.api.collection import Collection
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.json_text import dump_json
+from velocity.py.cli.formats.shapes import Shape
+from velocity.py.language.id_field import ID
+
+FIELDS_SHOWN = 10  # in one warning
+
+Row = tuple[str, dict[str, Any]]  # an id, and the fields including the id field
+
+
+class Selection:
+    """The documents of a collection that match a filter."""
+
+    def __init__(self, collection: Collection, filter: Mapping[str, Any], id_field: str) -> None:
+        self.collection = collection
+        self.id_field = id_field
+        self._found = collection.find(filter, sort=ID) if filter else None
+        self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field
+        self._general: dict[str, None] = {}
+
+    def __len__(self) -> int:
+        return len(self.collection if self._found is None else self._found)
+
+    def documents(self) -> Iterator[Document]:
+        """Yield the documents in id order."""
+        return self.collection.scan() if self._found is None else iter(self._found)
+
+    def rows(self) -> Iterator[Row]:
+        """Yield plain documents. The id field comes first unless the document has it."""
+        kind = None
+        for document in self.documents():
+            fields, id = document.fields, self._exported_id(document)
+            kind = kind or type(id)
+            if type(id) is not kind:
+                effect = "import requires ids of one type, but strings and integers are mixed"
+                self.warn(self.id_field, document.id, effect)
+            if document.expires is not None:
+                self.warn_of_file(
+                    "expiry times are not exported. To keep them, export JSON or msgpack without "
+                    "--id-field"
+                )
+            rest = fields if self.id_field in fields else {self.id_field: id, **fields}
+            yield document.id, {**rest, self.id_field: id}
+
+    @contextmanager
+    def table(self) -> Iterator[Table]:
+        """Provide the rows as a table, which has a column for every field of any document."""
+        with tempfile.TemporaryFile() as file:
+            table = Table(self.rows(), self.id_field, file)
+            for name in table.shape.optional_fields():
+                self.warn(name, None, "missing fields are exported as null")
+            yield table
+
+    def warn(self, field: str, id: str | None, effect: str) -> None:
+        """Record that a field would not be imported unchanged. `id` is an affected document."""
+        self._effects.setdefault(effect, {}).setdefault(field, id)
+
+    def warn_of_file(self, warning: str) -> None:
+        """Record a warning that does not concern one field."""
+        self._general[warning] = None
+
+    def warnings(self) -> list[str]:
+        """Return one line for each effect, with the fields that it applies to."""
+        lines = [f"{effect}: {_listed(fields)}" for effect, fields in self._effects.items()]
+        return [*lines, *self._general]
+
+    def _exported_id(self, document: Document) -> Any:
+        """Return the value of the id field: the id, or the number from which it was derived.
+
+        Raises InputError if the document has a different value in that field.
+        """
+        own = document.fields.get(self.id_field, document.id)
+        if isinstance(own, float) and own.is_integer():  # "1.0" would be a different id
+            own = int(own)
+            self.warn(self.id_field, document.id, "ids that are floats are exported as integers")
+        if type(own) not in (str, int) or str(own) != document.id:
+            raise InputError(
+                f"document {document.id!r} in {self.collection.name!r} already has a field "
+                f"{self.id_field!r} with a different value ({own!r:.80}). Use --id-field to export "
+                "ids to another field"
+            )
+        return own
+
+
+class Table:
+    """Rows and the shapes of their columns.
+
+    The rows are kept in a file, because a second scan could find fields that have no column.
+    """
+
+    def __init__(self, rows: Iterator[Row], id_field: str, file: IO[bytes]) -> None:
+        self.shape = Shape()
+        self.columns = self.shape.fields
+        self.columns[id_field] = Shape()
+        self._file = file
+        for row in rows:
+            self.shape.add_fields(row[1])
+            pickle.dump(row, file)
+        self.size = file.tell()  # approximate, in bytes
+
+    def __len__(self) -> int:
+        return self.shape.objects
+
+    def rows(self) -> Iterator[Row]:
+        self._file.seek(0)
+        return (pickle.load(self._file) for _ in range(len(self)))
+
+
+def as_text(value: Any) -> str:
+    """Convert a value for a format that lacks its type: a datetime to ISO 8601, others to JSON."""
+    if isinstance(value, datetime):
+        return value.isoformat()
+    return value if isinstance(value, str) else dump_json(value)
+
+
+def _listed(fields: dict[str, str | None]) -> str:
+    shown = list(fields.items())[:FIELDS_SHOWN]
+    text = ", ".join(f"{name!r:.80}" for name, _ in shown)
+    if len(fields) > len(shown):
+        text += f" and {len(fields) - len(shown)} more"
+    first = "" if shown[0][1] is None else f" (first in document {shown[0][1]!r:.80})"
+    return f"{'field' if len(fields) == 1 else 'fields'} {text}{first}"
