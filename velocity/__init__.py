@@ -67,6 +67,7 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
     UniqueError,
+    UsageWarning,
     VelocityError,
 )
 from velocity.py.api.collection import Collection
@@ -176,6 +177,7 @@ __all__ = [
     "TypedResult",
     "UnavailableError",
     "UniqueError",
+    "UsageWarning",
     "VelocityDB",
     "VelocityError",
     "VerifyReport",

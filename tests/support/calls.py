@@ -7,6 +7,8 @@ import velocity
 DOCUMENT_CALLS = {
     "insert": lambda c: c.insert("b", {}),
     "add": lambda c: c.add({}),
+    "add_many": lambda c: c.add_many([{}]),
+    "upsert": lambda c: c.update("b", {}, upsert=True),
     "put": lambda c: c.put("a", {}),
     "update": lambda c: c.update("a", {}),
     "update operators": lambda c: c.update("a", {"$set": {"n": 2}}),

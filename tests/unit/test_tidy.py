@@ -114,6 +114,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "interrupts",
         "limits",
         "suggestions",
+        "usage",
         "waiting",
     )
 

@@ -72,8 +72,15 @@ class Document(Mapping[str, Any]):
     @property
     def _times(self) -> list[int]: ...
     def _as_version(self, version: int) -> Document: ...
-    def to_dict(self) -> dict[str, Any]:
-        """Return a new dict of all fields."""
+    def to_dict(self, id_field: str | None = None) -> dict[str, Any]:
+        """Return a new dict of all fields.
+
+        Args:
+            id_field: Also include the document's id under this name, as the first key.
+
+        Raises:
+            SchemaError: The document has a field named `id_field`, with another value.
+        """
     def get(self, name: str, default: Any = None) -> Any:
         """Return the value of a field, or `default` if the document does not have it.
 

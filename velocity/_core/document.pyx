@@ -97,6 +97,17 @@ cdef PyObject *field_of(Document d, object name) except? NULL:
     return body_decode_field(d._record + d._body_at, d._body_size, d._names, <PyObject *>name)
 
 
+cdef dict with_id(Document d, object name):
+    if not isinstance(name, str):
+        raise SchemaError(f"id_field must be a string, got {type(name).__name__}")
+    id = id_of(d)
+    fields = {name: id, **d.to_dict()}
+    if fields[name] != id:
+        raise SchemaError(f"document {id!r} has a field {name!r} that is not its id. Pass another "
+                          "name as id_field")
+    return fields
+
+
 @cython.final
 @cython.no_gc
 cdef class Records:
@@ -212,8 +223,17 @@ cdef class Document:
                 self._fields = <PyObject *>fields
             return <object>self._fields
 
-    def to_dict(self):
-        """Return a new dict of all fields."""
+    def to_dict(self, id_field=None):
+        """Return a new dict of all fields.
+
+        Args:
+            id_field: Also include the document's id under this name, as the first key.
+
+        Raises:
+            SchemaError: The document has a field named `id_field`, with another value.
+        """
+        if id_field is not None:
+            return with_id(self, id_field)
         if self._record == NULL:
             return dict(document_read_fields(self))
         return body_decode(self._record + self._body_at, self._body_size, self._names)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
+from types import FrameType
 from typing import IO, Any, NoReturn, TypeVar, final, overload
 
 from velocity._core.document import Document
@@ -159,24 +160,30 @@ class CollectionBase:
     @property
     def _engine(self) -> Engine: ...
     @property
-    def name(self) -> str: ...
+    def name(self) -> str:
+        """The collection's name."""
     @property
-    def level(self) -> int: ...
+    def level(self) -> int:
+        """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
     @property
     def _stale(self) -> bool: ...
     @property
     def _number(self) -> int: ...
     @property
-    def change_count(self) -> int: ...
+    def change_count(self) -> int:
+        """A counter that increases with every change to this collection."""
     @property
     def _ready(self) -> bool: ...
     def _set_ready(self) -> None: ...
     def _successor(self) -> Any: ...
     @overload
-    def get(self, id: str, default: None = None, *, consistency: Any = None) -> Document | None: ...
+    def get(self, id: str, default: None = None, *, consistency: Any = None) -> Document | None:
+        """Return the document with this id, or `default` if it does not exist."""
     @overload
-    def get(self, id: str, default: T, *, consistency: Any = None) -> Document | T: ...
-    def get_many(self, ids: Iterable[str], *, consistency: Any = None) -> list[Document | None]: ...
+    def get(self, id: str, default: T, *, consistency: Any = None) -> Document | T:
+        """Return the document with this id, or `default` if it does not exist."""
+    def get_many(self, ids: Iterable[str], *, consistency: Any = None) -> list[Document | None]:
+        """Return the documents with these ids, in order, with None for each missing one."""
     def insert(
         self,
         id: str | Document,
@@ -184,7 +191,8 @@ class CollectionBase:
         *,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> int: ...
+    ) -> int:
+        """Insert a new document, and return its version."""
     def put(
         self,
         id: str | Document,
@@ -192,16 +200,19 @@ class CollectionBase:
         *,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> int: ...
+    ) -> int:
+        """Insert or replace a document, and return its new version."""
     def update(
         self,
         id: str,
         fields: Fields | _Objects,
         *,
+        upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: _Objects | None = None,
         consistency: Any = None,
-    ) -> int: ...
+    ) -> int:
+        """Atomically change fields of a document, and return its new version."""
     def replace(
         self,
         id: str | Document,
@@ -209,10 +220,12 @@ class CollectionBase:
         *,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> int: ...
+    ) -> int:
+        """Replace all fields of an existing document, and return its new version."""
     def _edit_program(self, update: Any) -> EditProgram | None:
         """Encode an update with operators, or return None if the core does not cover it."""
-    def delete(self, id: str, *, consistency: Any = None) -> bool: ...
+    def delete(self, id: str, *, consistency: Any = None) -> bool:
+        """Delete a document. Return True if it existed."""
     def insert_many(
         self,
         pairs: Iterable[Any],
@@ -220,7 +233,8 @@ class CollectionBase:
         ttl: TimeToLive | None = None,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
-    ) -> int: ...
+    ) -> int:
+        """Insert several new documents atomically, and return their number."""
     def put_many(
         self,
         pairs: Iterable[Any],
@@ -228,14 +242,16 @@ class CollectionBase:
         ttl: TimeToLive | None = None,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
-    ) -> int: ...
+    ) -> int:
+        """Insert or replace several documents atomically, and return their number."""
     def delete_many(
         self,
         ids: Iterable[str],
         *,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
-    ) -> int: ...
+    ) -> int:
+        """Delete several documents atomically, and return how many existed."""
     def compare_and_swap(
         self,
         id: Any,
@@ -245,7 +261,8 @@ class CollectionBase:
         replace: bool = False,
         ttl: TimeToLive | None = None,
         consistency: Any = None,
-    ) -> CASResult: ...
+    ) -> CASResult:
+        """Atomically write a document if it has the expected fields or version."""
     def _ids(self, low: bytes = b"", high: bytes | None = None) -> list[str]: ...
     def _filter(self, spec: Mapping[str, Any]) -> Filter: ...
     def _count_filter(self, filter: Filter | Mapping[str, Any]) -> int: ...
@@ -672,10 +689,20 @@ class TransactionBase:
         id: str,
         fields: Fields | Sequence[Mapping[str, Any]],
         *,
+        upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int: ...
     def delete(self, collection: str, id: str) -> bool: ...
+
+def open_block(transaction: object, frame: FrameType) -> None:
+    """Record that a frame of this thread has entered the transaction's `with` block."""
+
+def close_block(transaction: object) -> None:
+    """Record that the transaction's block has ended, if it has one."""
+
+def check_write(handle: object) -> None:
+    """Warn if the caller is in a transaction block of the database that has this collection."""
 
 def begin_transaction(
     kind: type[T], db: object, engine: Engine | None, handles: dict[str, Any]

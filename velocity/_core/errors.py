@@ -139,3 +139,7 @@ class DatabaseLockedError(VelocityError):
     def __init__(self, message: str, pid: int | None = None) -> None:
         super().__init__(message)
         self.pid = pid
+
+
+class UsageWarning(UserWarning):
+    """A call is valid, but probably does not do what was intended. The message names another."""

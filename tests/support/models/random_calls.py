@@ -44,6 +44,7 @@ NOT_COMPARED = {
     "memoize": "takes a function, and calls only other methods of the table",
     "metrics": "reports timings and sizes",
     "owner": "describes the backend",
+    "run_transaction": "takes a function, and calls only transaction",
     "slow_queries": "reports timings",
     **{
         name: "depends on time; tests/conformance/writes/test_work_queue_model.py has a model"
@@ -291,14 +292,16 @@ class Draw(random.Random):
         return replace(arguments, args=tuple(args), kwargs=kwargs)
 
 
-def add(draw):
-    def take_out(id, collection):
-        """The id is random."""
-        document = collection[id]
-        del collection[id]
-        return document.version, document.to_dict()
+def take_out(id, collection):
+    """Remove a document whose id is random, and return the rest of it."""
+    document = collection[id]
+    del collection[id]
+    return document.version, document.to_dict()
 
-    return given(draw.fields(), ttl=draw.ttl()).then(take_out)
+
+def add_many(draw):
+    call = given(draw.some(draw.fields, 2), ttl=draw.ttl())
+    return call.then(lambda ids, collection: [take_out(id, collection) for id in ids])
 
 
 def watch(draw):
@@ -351,13 +354,14 @@ def unordered(values, _=None):
 GENERATORS = {
     "get": lambda d: given(d.id(), default=d.one(None, "absent")),
     "get_many": lambda d: given(d.some(d.id)),
-    "add": add,
+    "add": lambda d: given(d.fields(), ttl=d.ttl()).then(take_out),
+    "add_many": add_many,
     "insert": lambda d: given(*d.pair(), ttl=d.ttl()),
     "insert_many": lambda d: given(d.some(d.pair, 2), ttl=d.ttl()),
     "put": lambda d: given(*d.pair(), ttl=d.ttl()),
     "put_many": lambda d: given(d.some(d.pair, 8), ttl=d.ttl()),
     "replace": lambda d: given(*d.pair(), ttl=d.ttl()),
-    "update": lambda d: given(d.id(), d.change(), ttl=d.ttl()),
+    "update": lambda d: given(d.id(), d.change(), upsert=d.flag(), ttl=d.ttl()),
     "delete": lambda d: given(d.id()),
     "delete_many": lambda d: given(d.some(d.id)),
     "compare_and_swap": lambda d: given(d.id(), **d.swap()),
@@ -429,7 +433,7 @@ GENERATORS = {
     "refresh": lambda d: given(d.one(5, 60.0)),
 }
 # Each round calls these more often, to make up for the calls that remove documents.
-REFILL = ("put", "put_many") * 4
+REFILL = ("put", "put_many") * 5
 
 
 def prepare(db: VelocityDB) -> None:

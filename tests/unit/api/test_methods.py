@@ -85,7 +85,8 @@ def test_a_row_describes_its_method(name):
     assert isinstance(attribute, property) == method.is_property
     assert name.startswith("__") or inspect.getdoc(getattr(HANDLES[method.target], name))
     assert method.wire is not None or not method.push_down
-    indirect = "memoize", "__setitem__", "queue", "lock"  # they write through other methods
+    # These write through other methods.
+    indirect = "memoize", "__setitem__", "queue", "lock", "run_transaction"
     refused = method.access is Access.WRITE and name not in indirect
     if name == "transaction":  # it calls `_intercept` itself, unless the core begins it
         assert "_intercept" in attribute.__code__.co_names

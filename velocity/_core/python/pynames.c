@@ -127,14 +127,26 @@ VEL_INLINE bool is_operator(PyObject *key) {
     return PyUnicode_Check(key) && PyUnicode_GET_LENGTH(key) && PyUnicode_READ_CHAR(key, 0) == '$';
 }
 
-bool dict_has_operators(PyObject *dict) {
+static bool is_path(PyObject *key) {
+    if (vel_unlikely(!PyUnicode_CheckExact(key) || !PyUnicode_IS_COMPACT_ASCII(key)))
+        return PyUnicode_Check(key) && PyUnicode_FindChar(key, '.', 0, PY_SSIZE_T_MAX, 1) >= 0;
+    const char *at = (const char *)((const PyASCIIObject *)(const void *)key + 1);
+    while (*at && *at != '.') at++;
+    return *at;
+}
+
+VEL_INLINE bool any_key(PyObject *dict, bool (*test)(PyObject *key)) {
     PyObject *key, *value;
     Py_ssize_t position = 0;
     bool has = false;
     LOCK_CONTAINER(dict);
     pydict_view view = pydict_view_of(dict);
     while (!has && pydict_next(&view, &position, &key, &value))
-        has = is_operator(key);
+        has = test(key);
     UNLOCK_CONTAINER();
     return has;
 }
+
+bool dict_has_operators(PyObject *dict) { return any_key(dict, is_operator); }
+
+bool dict_has_paths(PyObject *dict) { return any_key(dict, is_path); }

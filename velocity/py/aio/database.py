@@ -11,11 +11,14 @@ import asyncio
 import functools
 import inspect
 import os
-from collections.abc import AsyncIterator, Callable, Generator, Mapping
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
+from velocity._core.engine import close_block, open_block
+from velocity._core.errors import ConflictError
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.loop_pool import LoopPools
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
@@ -41,7 +44,9 @@ from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
+from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
+from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.config.settings import Config
@@ -106,12 +111,14 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = writes(Collection.add)
     """Insert a document under a generated id. See `Collection.add`."""
+    add_many = tries(Collection.add_many)
+    """Insert several documents under generated ids. See `Collection.add_many`."""
     put = writes(Collection.put)
     """Insert or replace a document. See `Collection.put`."""
     put_many = tries(Collection.put_many)
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = writes(Collection.update)
-    """Change fields of an existing document. See `Collection.update`."""
+    """Change fields of a document. See `Collection.update`."""
     replace = writes(Collection.replace)
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = writes(Collection.delete)
@@ -194,7 +201,8 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     __slots__ = ()
 
     async def __aenter__(self) -> AsyncTransaction:
-        self._sync.__enter__()
+        self._sync._check_active()
+        open_block(self._sync, sys._getframe(1))
         return self
 
     async def __aexit__(
@@ -203,6 +211,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        close_block(self._sync)  # a cancellation may keep the thread below from running
         if kind is None and self._runner.writes_may_wait:
             await self._runner.wait(self._sync.__exit__, kind, error, trace)
         else:
@@ -225,7 +234,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     put = reads(Transaction.put)
     """Insert or replace a document. See `Transaction.put`."""
     update = reads(Transaction.update)
-    """Change fields of an existing document. See `Transaction.update`."""
+    """Change fields of a document. See `Transaction.update`."""
     replace = reads(Transaction.replace)
     """Replace all fields of an existing document. See `Transaction.replace`."""
     delete = reads(Transaction.delete)
@@ -385,6 +394,28 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Begin a serializable transaction, for use in an `async with` block, without `await`."""
         return AsyncTransaction(self._sync.transaction(), self._runner)
 
+    async def run_transaction(
+        self,
+        function: Callable[[AsyncTransaction], Awaitable[T]],
+        *,
+        max_attempts: int | None = None,
+        timeout: Timeout = 30,
+    ) -> T:
+        """Await a function in a transaction, with retries. See `VelocityDB.run_transaction`."""
+        retries = Retries(max_attempts, timeout)
+        while True:
+            tx = self.transaction()
+            try:
+                async with tx:
+                    try:
+                        return await function(tx)
+                    finally:
+                        retries.function_ended(tx._sync)
+            except ConflictError:
+                if (delay := retries.delay(tx._sync)) is None:
+                    raise
+            await asyncio.sleep(delay)
+
     async def queue(
         self,
         name: str,
@@ -452,12 +483,14 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = by_name(writes(VelocityDB.add))
     """Insert a document under a generated id. See `Collection.add`."""
+    add_many = by_name(waits(VelocityDB.add_many))
+    """Insert several documents under generated ids. See `Collection.add_many`."""
     put = by_name(writes(VelocityDB.put))
     """Insert or replace a document. See `Collection.put`."""
     put_many = by_name(waits(VelocityDB.put_many))
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = by_name(writes(VelocityDB.update))
-    """Change fields of an existing document. See `Collection.update`."""
+    """Change fields of a document. See `Collection.update`."""
     replace = by_name(writes(VelocityDB.replace))
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = by_name(writes(VelocityDB.delete))

@@ -16,15 +16,19 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Itera
 from functools import partial
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from velocity._core.engine import WouldBlock
+from velocity._core.engine import WouldBlock, check_write
 from velocity._core.limits import Limits
+from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.watch import AsyncWatch
+from velocity.py.api.call_forms import is_plain
+from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import method_signature
+from velocity.py.api.usage import check_arguments
 from velocity.py.embedded.watch import Watch
 from velocity.py.runtime.runner import Runner
 
@@ -33,6 +37,9 @@ T = TypeVar("T")
 S = TypeVar("S", covariant=True)
 
 SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
+
+_DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
+_CHECKED = _DOCUMENT_WRITES | {"find", "find_one"}
 
 Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
@@ -62,13 +69,27 @@ def copy_metadata(call: Any, method: Any) -> None:
     call.__signature__ = method_signature(method, first=("self",))
 
 
+@forwarder
+def _check_usage(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    """Issue the warnings of a call that does not run in the caller's thread."""
+    handle = sync
+    if not isinstance(sync, Collection):  # the first argument is a collection's name
+        handles = getattr(sync, "_handles", {})  # a transaction has none
+        handle = handles.get(args[0]) if args and isinstance(args[0], str) else None
+        args = args[1:]
+    if handle is not None and name in _DOCUMENT_WRITES:
+        check_write(handle)
+    check_arguments(name, args, kwargs)
+
+
 def _run(
     wrapper: AsyncWrapper[Any], name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Awaitable[Any]:
     """Make a call that may wait."""
     runner = wrapper._runner
-    if (sent := runner.send(wrapper._sync, name, args, kwargs)) is not None:
-        return sent
+    if name not in _CHECKED or is_plain(name, args, kwargs):
+        if (sent := runner.send(wrapper._sync, name, args, kwargs)) is not None:
+            return sent
     run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
     return run(getattr(wrapper._sync, name), *args, **kwargs)
 
@@ -91,6 +112,7 @@ def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitabl
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
 
+    @forwarder
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
         runner = self._runner
         handle = runner.inline
@@ -108,6 +130,8 @@ def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitabl
                 return getattr(handle, name)(*args, **kwargs)
             except WouldBlock:
                 pass
+        elif name in _CHECKED:
+            _check_usage(self._sync, name, args, kwargs)
         return await run(self, name, args, kwargs)
 
     copy_metadata(call, method)
@@ -135,7 +159,10 @@ def claims(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
 
 
 def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    @forwarder
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        if method.__name__ in _CHECKED:
+            _check_usage(self._sync, method.__name__, args, kwargs)
         result: T = await _run(self, method.__name__, args, kwargs)
         return result
 
@@ -147,6 +174,7 @@ def by_name(general: Async[S, P, T]) -> Async[S, P, T]:
     """Run a database's method on the named collection's wrapper, if that is known to be current."""
     name = general.__name__
 
+    @forwarder
     async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         known = self._known(args[0]) if args else None
         if known is None or not await known._runner.is_current():

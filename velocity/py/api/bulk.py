@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import nullcontext
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -15,6 +15,7 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
 from velocity.py.api.backend import Op
 from velocity.py.api.outcomes import finishing
+from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -59,6 +60,16 @@ def write_all(
         if position is not None:
             error.args = (f"item {position}: {error}",)
         raise
+
+
+def with_new_ids(documents: Iterable[Fields]) -> list[tuple[str, Fields]]:
+    """Return the pairs that `add_many` inserts."""
+    if isinstance(documents, Mapping):
+        raise SchemaError(
+            "add_many requires an iterable of documents, got a mapping. Use add() for one "
+            "document, or insert_many() for documents with ids"
+        )
+    return [(new_id(), fields) for fields in checked(each(documents, "add", "documents"))]
 
 
 def delete_all(collection: Collection, ids: list[str]) -> None:

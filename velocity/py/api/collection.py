@@ -36,6 +36,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
 from velocity._core.suggestions import did_you_mean
+from velocity._core.usage import forwarder
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Backend, Op, unsupported
 from velocity.py.api.bulk import (
@@ -44,8 +45,10 @@ from velocity.py.api.bulk import (
     id_and_fields,
     id_list,
     put_in_chunks,
+    with_new_ids,
     write_all,
 )
+from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
 from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
 from velocity.py.api.methods import Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
@@ -281,6 +284,31 @@ class Collection(MutableMapping[str, Any]):
         return id
 
     @intercepted
+    @forwarder
+    def add_many(
+        self,
+        documents: Iterable[Fields],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> list[str]:
+        """Insert several documents atomically, under generated ids.
+
+        Args:
+            documents: The fields of each document.
+            ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
+            consistency: The consistency level of this write. If given, it must be the collection's.
+            timeout: The time limit of this call, in seconds. None means no limit.
+
+        Returns:
+            The new ids, in the order of the documents, which is also their sort order.
+        """
+        pairs = with_new_ids(documents)
+        self.insert_many(pairs, ttl=ttl, consistency=consistency)
+        return [id for id, _ in pairs]
+
+    @intercepted
     def insert(
         self,
         id: str | Document,
@@ -358,22 +386,26 @@ class Collection(MutableMapping[str, Any]):
         """
         return self._write_one("replace", *id_and_fields(id, fields), ttl, consistency)
 
+    @accepts_upsert
     @intercepted
     def update(  # type: ignore[override]  # changes one document, unlike a dict's
         self,
         id: str,
         fields: Fields | Objects,
         *,
+        upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
         consistency: Level = None,
     ) -> int:
-        """Atomically change fields of an existing document.
+        """Atomically change fields of a document.
 
         Args:
             id: The document's id.
             fields: Top-level fields to merge into the document, update operators such as
                 `{"$inc": {"visits": 1}}`, or an update pipeline (a list of stages).
+            upsert: If the document does not exist, insert the result of applying the update to an
+                empty one.
             ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
             array_filters: Filters that select the list elements for `$[name]` in the update's
                 paths.
@@ -383,7 +415,7 @@ class Collection(MutableMapping[str, Any]):
             The document's new version.
 
         Raises:
-            NotFoundError: The document does not exist.
+            NotFoundError: The document does not exist, and `upsert` is False.
             QueryError: The update is invalid.
         """
         if isinstance(fields, (list, tuple)) or has_operators(fields) or array_filters is not None:
@@ -401,6 +433,7 @@ class Collection(MutableMapping[str, Any]):
         """
         return bool(self._write_one("delete", id, None, None, consistency))
 
+    @accepts_mapping
     @intercepted
     def insert_many(
         self,
@@ -413,7 +446,7 @@ class Collection(MutableMapping[str, Any]):
         """Insert several new documents atomically, and return their number.
 
         Args:
-            pairs: `(id, fields)` pairs or `Document` objects.
+            pairs: `(id, fields)` pairs, `Document` objects, or a mapping from ids to fields.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
             consistency: The consistency level of this write. If given, it must be the collection's.
             timeout: The time limit of this call, in seconds. None means no limit.
@@ -424,6 +457,7 @@ class Collection(MutableMapping[str, Any]):
         self._check_level(consistency, True)
         return write_all(self, "insert", pairs, ttl)
 
+    @accepts_mapping
     @intercepted
     def put_many(
         self,
@@ -436,7 +470,7 @@ class Collection(MutableMapping[str, Any]):
         """Insert or replace several documents atomically, and return their number.
 
         Args:
-            pairs: `(id, fields)` pairs or `Document` objects.
+            pairs: `(id, fields)` pairs, `Document` objects, or a mapping from ids to fields.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
             consistency: The consistency level of this write. If given, it must be the collection's.
             timeout: The time limit of this call, in seconds. None means no limit.
@@ -515,9 +549,11 @@ class Collection(MutableMapping[str, Any]):
             raise self._not_found(id)
         return document
 
+    @forwarder
     def __setitem__(self, id: str, fields: Fields) -> None:
         self.put(id, fields)
 
+    @forwarder
     def __delitem__(self, id: str) -> None:
         if not self.delete(id):
             raise self._not_found(id)
@@ -1295,6 +1331,7 @@ class Collection(MutableMapping[str, Any]):
         return QueryResult(documents, has_more, total, self, filter)
 
     _apply_operators = filtered_writes.apply_operators
+    _upsert = upsert_by_id
     _claim = filtered_writes.claim
     _take = filtered_writes.take
     _update_where = filtered_writes.update_where

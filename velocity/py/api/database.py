@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import os
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
 from types import TracebackType
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
     ConfigError,
+    ConflictError,
     ConsistencyError,
     DuplicateKeyError,
     NotFoundError,
@@ -27,6 +29,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import did_you_mean
+from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
@@ -69,6 +72,7 @@ def _by_name(
     """Wrap a method of Collection as a database method that takes the collection's name first."""
     name = method.__name__
 
+    @forwarder
     def call(self: VelocityDB, collection: str, *args: P.args, **kwargs: P.kwargs) -> T:
         result: T = getattr(self.collection(collection), name)(*args, **kwargs)
         return result
@@ -390,7 +394,7 @@ class VelocityDB:
         """Begin a serializable transaction, for use in a `with` block.
 
         The transaction commits when the block ends. If the commit raises `ConflictError`, nothing
-        was written, and the block can be retried.
+        was written, and the block can be retried. `run_transaction` does that.
         """
         begun = begin_transaction(DirectTransaction, self, self._transaction_engine, self._handles)
         if begun is not None:
@@ -403,6 +407,47 @@ class VelocityDB:
     def _begin(self) -> Transaction:
         self._check_open()
         return Transaction(self)
+
+    def run_transaction(
+        self,
+        function: Callable[[Transaction], T],
+        *,
+        max_attempts: int | None = None,
+        timeout: Timeout = 30,
+    ) -> T:
+        """Call a function with a new transaction, commit it, and retry both after a conflict.
+
+        The wait between attempts is random, and its limit doubles up to 0.1 seconds. Any other
+        exception rolls the transaction back and propagates.
+
+        Args:
+            function: Receives the transaction. It may be called several times, so it must have no
+                other side effects.
+            max_attempts: The maximum number of calls of the function. None means no limit.
+            timeout: Seconds after which no further attempt begins. None means no limit.
+
+        Returns:
+            The result of the call whose transaction was committed.
+
+        Raises:
+            ConflictError: The last attempt conflicted, or the lease of a job that it completes was
+                lost. Nothing was written.
+        """
+        from velocity.py.api.retries import Retries, check_finished
+
+        retries = Retries(max_attempts, timeout)
+        while True:
+            tx = self.transaction()
+            try:
+                with tx:
+                    try:
+                        return check_finished(function(tx))
+                    finally:
+                        retries.function_ended(tx)
+            except ConflictError:
+                if (delay := retries.delay(tx)) is None:
+                    raise
+            time.sleep(delay)
 
     @intercepted
     def transact(
@@ -628,12 +673,14 @@ class VelocityDB:
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = _by_name(Collection.add)
     """Insert a document under a generated id. See `Collection.add`."""
+    add_many = _by_name(Collection.add_many)
+    """Insert several documents under generated ids. See `Collection.add_many`."""
     put = _by_name(Collection.put)
     """Insert or replace a document. See `Collection.put`."""
     put_many = _by_name(Collection.put_many)
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = _by_name(Collection.update)
-    """Change fields of an existing document. See `Collection.update`."""
+    """Change fields of a document. See `Collection.update`."""
     replace = _by_name(Collection.replace)
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = _by_name(Collection.delete)
@@ -699,6 +746,7 @@ class VelocityDB:
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 
+    @forwarder
     def compare_and_swap(
         self,
         collection: str,

@@ -14,7 +14,10 @@ from enum import Enum
 from functools import wraps
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
+from velocity._core.engine import check_write
 from velocity._core.limits import Limits
+from velocity._core.usage import forwarder
+from velocity.py.api.usage import checks_arguments
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -74,6 +77,12 @@ class Method:
     internal: bool = False
     bounded: bool = False
 
+    @property
+    def writes_documents(self) -> bool:
+        """Whether it is a method of a collection that changes documents."""
+        is_write = self.access is Access.WRITE and not self.changes_catalog
+        return is_write and self.target is Target.COLLECTION
+
     def invoke(self, handle: object, /, *args: Any, **kwargs: Any) -> Any:
         """Call this method on a handle, or read this property, and return the result.
 
@@ -115,6 +124,7 @@ _TABLE = (
     Method(_COLLECTION, "get", "get", _READ, **_ONE_CALL),
     Method(_COLLECTION, "get_many", "get_many", _READ, **_ONE_CALL),
     Method(_COLLECTION, "add", "add", _WRITE, traced=True),
+    Method(_COLLECTION, "add_many", None, _WRITE, traced=True, bounded=True),
     Method(_COLLECTION, "insert", "insert", _WRITE, **_ONE_CALL),
     Method(_COLLECTION, "insert_many", "insert_many", _WRITE, bounded=True, **_ONE_CALL),
     Method(_COLLECTION, "put", "put", _WRITE, **_ONE_CALL),
@@ -198,6 +208,7 @@ _TABLE = (
     Method(_DB, "batch", "batch", _WRITE, bounded=True, **_ONE_CALL),
     Method(_DB, "transact", "transact", _WRITE, bounded=True, **_ATOMIC),
     Method(_DB, "transaction", None, _WRITE, atomic=True),
+    Method(_DB, "run_transaction", None, _WRITE),
     Method(_DB, "commit", "_apply", _WRITE, internal=True),
     Method(_COLLECTION, "validate", "_fitted", _READ, internal=True),
     Method(_COLLECTION, "load", "_load", _WRITE, internal=True),
@@ -262,22 +273,29 @@ def intercepted(function: Callable[P, T]) -> Callable[P, T]:
     """
     method = METHODS[function.__name__]
     run: Callable[..., T] = function
+    writes = method.writes_documents
 
     @wraps(function)
+    @forwarder
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
+        if writes:
+            check_write(handle)
         if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
             return result
         return run(handle, *args, **kwargs)
 
     @wraps(function)
+    @forwarder
     def bounded_call(handle: Any, /, *args: Any, timeout: Timeout = None, **kwargs: Any) -> T:
         if timeout is not None:
             return Limits(timeout).run(call, handle, *args, **kwargs)
+        if writes:
+            check_write(handle)
         if handle._intercepts:  # as in `call`, to save its frame
             result: T = handle._intercept(method, function, args, kwargs)
             return result
         return run(handle, *args, **kwargs)
 
     wrapper: Callable[..., T] = bounded_call if method.bounded else call
-    return wrapper
+    return checks_arguments(wrapper)

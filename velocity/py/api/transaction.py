@@ -12,6 +12,7 @@ Only one thread at a time may use a transaction.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
@@ -24,6 +25,8 @@ from velocity._core.engine import (
     QueryResult,
     TransactionBase,
     cas_result_of,
+    close_block,
+    open_block,
 )
 from velocity._core.errors import (
     ConflictError,
@@ -41,10 +44,12 @@ from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
 from velocity.py.api.swap import Swap, checked_object, value_of
+from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import checked_count, id_range
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
+from velocity.py.language.upsert import new_document
 from velocity.py.values.equality import copied
 from velocity.py.values.ids import new_id
 
@@ -61,11 +66,13 @@ class Transaction:
     Start one with `VelocityDB.transaction` and use it in a `with` block. It commits when the block
     ends, and rolls back if the block raises an exception. Writes are buffered until the commit, and
     the transaction's own reads see them. Only calls on the transaction belong to it: a call on a
-    `Collection` inside the block takes effect immediately and is not rolled back.
+    `Collection` inside the block takes effect immediately, is not rolled back, and issues a
+    `UsageWarning` if it writes.
 
     Transactions are optimistic and hold no locks. If another writer changes data that the
     transaction has read, the commit raises `ConflictError` and writes nothing. Retry the entire
-    block in that case. Only one thread at a time may use a transaction.
+    block in that case, as `VelocityDB.run_transaction` does. Only one thread at a time may use a
+    transaction.
 
     Examples:
         >>> import velocity
@@ -97,6 +104,7 @@ class Transaction:
 
     def __enter__(self) -> Transaction:
         self._check_active()
+        open_block(self, sys._getframe(1))
         return self
 
     def __exit__(
@@ -105,6 +113,7 @@ class Transaction:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        close_block(self)
         if self._ended:
             return
         if kind is None:
@@ -213,6 +222,7 @@ class Transaction:
             )
         return self._write("insert", collection, id, fields, ttl)
 
+    @checks_arguments
     def add(self, collection: str, fields: Fields, *, ttl: TimeToLive | None = None) -> str:
         """Insert a document under a generated id, and return that id.
 
@@ -267,12 +277,14 @@ class Transaction:
         self._require_document(collection, id)
         return self._write("replace", collection, id, fields, ttl)
 
+    @checks_arguments
     def update(
         self,
         collection: str,
         id: str,
         fields: Fields | Sequence[Mapping[str, Any]],
         *,
+        upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: Sequence[Mapping[str, Any]] | None = None,
     ) -> int:
@@ -282,19 +294,23 @@ class Transaction:
             collection: The name of the collection.
             id: The document's id.
             fields: The fields to merge, update operators or a pipeline, as for `Collection.update`.
+            upsert: Insert the document if it does not exist, as for `Collection.update`.
             ttl: A new time to live, in seconds or as a `timedelta`. None keeps the current expiry.
             array_filters: Filters that select the list elements for `$[name]` in the update's
                 paths.
 
         Raises:
-            NotFoundError: The document does not exist.
+            NotFoundError: The document does not exist, and `upsert` is False.
             QueryError: The update is invalid.
         """
         if isinstance(fields, (list, tuple)):
             changes: Any = plain(fields, self._db._backend.default)
         else:
             changes = self._object("fields", fields)
-        return self._change(collection, id, read_update(changes, None, array_filters), ttl)
+        change = read_update(changes, None, array_filters)
+        if upsert and self._document(collection, id) is None:
+            return self._write("insert", collection, id, new_document({ID: id}, change).fields, ttl)
+        return self._change(collection, id, change, ttl)
 
     def _change(self, collection: str, id: str, change: Change, ttl: TimeToLive | None) -> int:
         old = self._require_document(collection, id).to_dict()
@@ -379,6 +395,7 @@ class Transaction:
         ranges = partial(handle._backend.scan, handle)
         return OverlayScan(ranges, bounds, reverse, count_max, own, _for_caller, self._check_active)
 
+    @checks_arguments
     def find(
         self,
         collection: str,
@@ -439,6 +456,7 @@ class Transaction:
         documents = [part_of(_for_caller(each), project) for each in page.select(found)]
         return QueryResult(documents, page.has_more(total), total)
 
+    @checks_arguments
     def find_one(
         self,
         collection: str,

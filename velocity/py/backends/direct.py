@@ -13,10 +13,11 @@ from velocity._core.document import Document
 from velocity._core.engine import ColumnsBase, monitored_query, selector
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import remaining, unlimited
+from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
-from velocity.py.language.id_field import names_id
+from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import Project
 from velocity.py.values.ids import new_id
 
@@ -34,9 +35,12 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
     __slots__ = ("_backend",)
     _backend: Any  # an EmbeddedBackend
 
+    @forwarder
     def add(
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> str:
+        if type(fields) is not dict or ID in fields:
+            check_added(fields)
         id = new_id()  # as in Collection, without the interception, which `insert` does in C
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id

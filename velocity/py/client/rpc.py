@@ -8,14 +8,22 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.document import Document
-from velocity._core.engine import EditDeclinedError, QueryResult, make_documents, records_of
+from velocity._core.engine import (
+    EditDeclinedError,
+    QueryResult,
+    check_write,
+    make_documents,
+    records_of,
+)
 from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
 from velocity._core.limits import remaining
+from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
 from velocity.py.api.cursor import Batches
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
+from velocity.py.api.usage import checks_arguments
 from velocity.py.client.cursor import Conversation, RemoteBatches
 from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
@@ -199,7 +207,9 @@ class RpcCollection(CollectionHandle):
         found = self._backend.call("get", self, id, consistency=consistency)
         return default if found is None else found
 
+    @forwarder
     def pop(self, id: str, default: Any = REQUIRED) -> Any:
+        check_write(self)
         return self._popped(self._backend.call("pop", self, id, None), id, default)
 
     def _popped(self, document: Document | None, id: str, default: Any) -> Any:
@@ -213,6 +223,7 @@ class RpcCollection(CollectionHandle):
     def _scan_arguments(self, *args: Any, **kwargs: Any) -> Any:
         return self._backend.call("scan", self, *args, **kwargs)  # which checks the collection
 
+    @checks_arguments
     def find(
         self,
         filter: Filter = None,

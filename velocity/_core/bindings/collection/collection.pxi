@@ -574,6 +574,7 @@ cdef class CollectionBase:
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now
+        check_write(self)
         if consistency is not None:
             self._check_level(consistency, True)
         self._begin(&w, id, kind, require)
@@ -630,10 +631,14 @@ cdef class CollectionBase:
             return self._moved.replace(id, fields, ttl=ttl, consistency=consistency)
         return self._put(id, REQUIRE_PRESENT, fields, ttl, consistency)
 
-    def update(self, id, fields, *, ttl=None, array_filters=None, consistency=None):
+    def update(self, id, fields, *, upsert=False, ttl=None, array_filters=None, consistency=None):
         if has_moved(self):
-            return self._moved.update(id, fields, ttl=ttl, array_filters=array_filters,
-                                      consistency=consistency)
+            return self._moved.update(id, fields, upsert=upsert, ttl=ttl,
+                                      array_filters=array_filters, consistency=consistency)
+        if upsert:
+            return self._upsert(id, fields, ttl=ttl, array_filters=array_filters,
+                                consistency=consistency)
+        check_update_usage(fields)
         if has_operators(fields) or array_filters is not None:
             changes = None if array_filters is not None else simple_changes(fields)
             if changes is None:
@@ -645,6 +650,8 @@ cdef class CollectionBase:
                                           fields, ttl, None)
                     if version is not None:
                         return version
+                else:
+                    check_write(self)
                 return self._apply_operators(id, fields, ttl, array_filters)
             fields = changes
         return self._write(id, WRITE_MERGE, REQUIRE_PRESENT, WRITE_KEEP_EXPIRY, fields, ttl,
@@ -689,11 +696,14 @@ cdef class CollectionBase:
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
         cdef bint in_item = False  # whether an error concerns an item, not the iterable
         cdef bint limited = limits_current() != NULL
+        check_write(self)
         if consistency is not None:
             self._check_level(consistency, True)
         self._check()
         if type(pairs) is list:
             batch.expect(len(<list>pairs))
+        elif isinstance(pairs, Mapping):
+            pairs = pairs.items()
         try:
             for pair in pairs if type(pairs) is list else each(pairs, verb, "pairs"):
                 in_item = True
@@ -717,6 +727,7 @@ cdef class CollectionBase:
             return within(timeout, self.delete_many, ids, consistency=consistency)
         if has_moved(self):
             return self._moved.delete_many(ids, consistency=consistency)
+        check_write(self)
         batch = _Batch.__new__(_Batch, self._engine)
         if consistency is not None:
             self._check_level(consistency, True)
@@ -740,6 +751,7 @@ cdef class CollectionBase:
         if has_moved(self):
             return self._moved.compare_and_swap(id, expected, value, expected_version, replace,
                                                 ttl, consistency)
+        check_write(self)
         if consistency is not None:
             self._check_level(consistency, True)
         if value is None:

@@ -55,8 +55,11 @@ cpdef tuple as_pair(object pair):
     """Convert an item of put_many to (id, fields)."""
     if isinstance(pair, Document):
         return (<Document>pair).id, pair
+    if isinstance(pair, Mapping):
+        raise SchemaError("expected an (id, fields) pair or a Document, got a dict without an id. "
+                          "Use add_many to generate the ids")
     try:
-        id, fields = pair
+        id, fields = () if isinstance(pair, str) else pair
     except (TypeError, ValueError):
         raise SchemaError("expected an (id, fields) pair or a Document, got "
                           f"{type(pair).__name__}") from None

@@ -274,7 +274,7 @@ cdef class TransactionBase:
         cdef const uint8_t *body
         cdef Document old
         cdef CollectionBase c = self._collection(name, id)
-        if c is None or type(fields) is not dict:
+        if c is None or type(fields) is not dict or dict_has_paths(fields):
             return None
         cdef bint operators = dict_has_operators(fields)
         buffer_borrow(&changes, changes_stack, sizeof(changes_stack))
@@ -335,9 +335,13 @@ cdef class TransactionBase:
         return True
 
     def __enter__(self):
-        return super(TransactionBase, self).__enter__() if self._ended else self
+        if self._ended:
+            return super(TransactionBase, self).__enter__()
+        open_callers_block(self)
+        return self
 
     def __exit__(self, kind, error, trace):
+        close_block(self)
         if kind is not None or not self._commit_encoded():
             super(TransactionBase, self).__exit__(kind, error, trace)
 
@@ -370,10 +374,10 @@ cdef class TransactionBase:
         return (self._put("replace", REQUIRE_PRESENT, collection, id, fields, ttl)
                 or super(TransactionBase, self).replace(collection, id, fields, ttl=ttl))
 
-    def update(self, collection, id, fields, *, ttl=None, array_filters=None):
+    def update(self, collection, id, fields, *, upsert=False, ttl=None, array_filters=None):
         version = self._update(collection, id, fields, ttl) if array_filters is None else None
-        return version or super(TransactionBase, self).update(collection, id, fields, ttl=ttl,
-                                                              array_filters=array_filters)
+        return version or super(TransactionBase, self).update(
+            collection, id, fields, upsert=upsert, ttl=ttl, array_filters=array_filters)
 
     def delete(self, collection, id):
         cdef CollectionBase c = self._collection(collection, id)

@@ -4,6 +4,15 @@
 DEF SELECTIONS_MAX = 64    # compiled projections that a handle caches
 
 
+cdef object positional_sort(str method, object sort, object by_keyword):
+    """`find` has a parameter for each way to pass `sort`, because only one of them may warn."""
+    if by_keyword is not None:
+        raise TypeError(f"{method}() got multiple values for argument 'sort'")
+    if isinstance(sort, dict):
+        check_positional_sort(method, sort)
+    return sort
+
+
 cdef class QueryBase(QueryExecutor):
     """Adds the query entry points on which py/embedded/queries.py builds."""
     cdef dict _shapes           # shape hash -> tuple of _Shape
@@ -212,12 +221,18 @@ cdef class QueryBase(QueryExecutor):
         finally:
             bound_query_close(&a)
 
-    def find_one(self, filter=None, sort=None, *, fields=None, consistency=None, timeout=None):
+    @cython.embedsignature(False)
+    def find_one(self, filter=None, _sort=None, *, sort=None, fields=None, consistency=None,
+                 timeout=None):
+        ("find_one($self, filter=None, sort=None, *, fields=None, consistency=None, timeout=None)"
+         "\n--\n\n")
+        if _sort is not None:
+            sort = positional_sort("find_one", _sort, sort)
         if timeout is not None:
-            return within(timeout, self.find_one, filter, sort, fields=fields,
+            return within(timeout, self.find_one, filter, sort=sort, fields=fields,
                           consistency=consistency)
         if has_moved(self):
-            return self._moved.find_one(filter, sort, fields=fields, consistency=consistency)
+            return self._moved.find_one(filter, sort=sort, fields=fields, consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -257,13 +272,19 @@ cdef class QueryBase(QueryExecutor):
             return self._find_first(filter, sort)
         return documents[0] if documents else None
 
-    def find(self, filter=None, sort=None, limit=None, offset=0, fields=None, *, consistency=None,
-             timeout=None):
+    @cython.embedsignature(False)
+    def find(self, filter=None, _sort=None, limit=None, offset=0, fields=None, *, sort=None,
+             consistency=None, timeout=None):
+        ("find($self, filter=None, sort=None, limit=None, offset=0, fields=None, *, "
+         "consistency=None, timeout=None)\n--\n\n")
+        if _sort is not None:
+            sort = positional_sort("find", _sort, sort)
         if timeout is not None:
-            return within(timeout, self.find, filter, sort, limit, offset, fields,
+            return within(timeout, self.find, filter, None, limit, offset, fields, sort=sort,
                           consistency=consistency)
         if has_moved(self):
-            return self._moved.find(filter, sort, limit, offset, fields, consistency=consistency)
+            return self._moved.find(filter, sort=sort, limit=limit, offset=offset, fields=fields,
+                                    consistency=consistency)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -322,6 +343,8 @@ cdef class QueryBase(QueryExecutor):
             return self._moved.find_one_and_update(filter, update, sort, upsert, return_new,
                                                    ttl=ttl, array_filters=array_filters,
                                                    consistency=consistency)
+        check_write(self)
+        check_update_usage(update)
         if consistency is not None:
             self._check_level(consistency, True)
         if self.e.calls != NULL:

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import logging
 import math
-import random
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +29,6 @@ Write = tuple[str, dict[str, Any], float | None]  # the id, fields and time to l
 State = dict[str, Any]
 
 NEW: State = {"run": 0, "size": None, "added": 0, "count": 0, "joined": False}
-BACKOFF, BACKOFF_MAX = 0.0005, 0.1  # seconds after a conflict
 
 
 class Chord:
@@ -92,18 +89,15 @@ class Chord:
 
     def _change(self, change: Callable[[velocity.Transaction, State], None]) -> State:
         """Change the state in a transaction, and return it."""
-        backoff = BACKOFF
-        while True:
-            try:
-                with self._db.transaction() as tx:
-                    before = dict(tx.get(CHORDS, self._id, NEW))
-                    change(tx, state := dict(before))
-                    if state != before:
-                        tx.put(CHORDS, self._id, state, ttl=self._ttl)
-                return state
-            except velocity.ConflictError:
-                time.sleep(random.uniform(0, backoff))
-                backoff = min(2 * backoff, BACKOFF_MAX)
+
+        def attempt(tx: velocity.Transaction) -> State:
+            before = dict(tx.get(CHORDS, self._id, NEW))
+            change(tx, state := dict(before))
+            if state != before:
+                tx.put(CHORDS, self._id, state, ttl=self._ttl)
+            return state
+
+        return self._db.run_transaction(attempt, timeout=None)
 
     def _join(
         self,

@@ -1,0 +1,84 @@
+"""Issues UsageWarning for calls that are valid, but probably do not do what was intended.
+
+Only a direct call by the application warns. The library makes the same calls for servers and for
+the Raft log, where a filter that turns warnings into errors must have no effect.
+"""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Callable, Mapping
+from types import CodeType, FrameType
+from typing import Any, TypeVar
+
+from velocity._core.errors import UsageWarning
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_FORWARDERS: set[CodeType] = set()
+
+
+def forwarder(function: F) -> F:
+    """Mark a function of the library whose calls count as those of its own caller."""
+    _FORWARDERS.add(function.__code__)
+    return function
+
+
+def _warn(message: str) -> None:
+    frame: FrameType | None = sys._getframe()
+    level = 1
+    while frame is not None and (frame.f_globals is globals() or frame.f_code in _FORWARDERS):
+        frame, level = frame.f_back, level + 1
+    if frame is None:
+        return
+    # A thread pool that runs a method for velocity.aio is not the application.
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    if package not in ("velocity", "concurrent"):
+        warnings.warn(message, UsageWarning, stacklevel=level)
+
+
+def check_positional_sort(method: str, sort: Any) -> None:
+    """Warn if the second argument of `find` or `find_one` looks like pymongo's projection."""
+    if isinstance(sort, dict) and sort and -1 not in sort.values():
+        _warn(
+            f"the second argument of {method} is the sort order, not a projection. Use "
+            f"{method}(filter, fields=...) to select fields, or {method}(filter, sort=...) to sort"
+        )
+
+
+def check_update(update: Any) -> None:
+    """Warn if an update without operators has a dotted name."""
+    if not isinstance(update, Mapping):
+        return
+    names = [name for name in update if isinstance(name, str)]
+    dotted = next((name for name in names if "." in name), None)
+    if dotted is not None and not any(name.startswith("$") for name in names):
+        _warn(
+            f"an update without operators stores {dotted!r:.80} as a top-level field, which no "
+            f"query can find. Use {{'$set': {{{dotted!r:.80}: ...}}}} to set a nested field"
+        )
+
+
+def check_added(fields: Any) -> None:
+    """Warn if a document for `add` has an `_id`."""
+    if isinstance(fields, Mapping) and "_id" in fields:
+        _warn(
+            "add and add_many generate the id, and store '_id' as an ordinary field. Use "
+            "insert(id, fields) or insert_many to choose the id"
+        )
+
+
+def check_outside_blocks(name: str, blocks: set[FrameType]) -> None:
+    """Warn if a write to a collection is made within one of the frames, which each have an open
+    transaction block. Otherwise the blocks belong to suspended coroutines or greenlets.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and frame not in blocks:
+        frame = frame.f_back
+    if frame is not None:
+        _warn(
+            f"this write to {name!r} is not part of the open transaction, and is not rolled back "
+            f"with it. Use the transaction's methods, such as tx.put({name!r}, id, fields), or "
+            "write outside the block"
+        )

@@ -1,0 +1,73 @@
+"""Forms of calls that a handle rewrites as plainer ones, before its backend sees them.
+
+Servers and the Raft log receive only the plain forms, which every release evaluates alike.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import wraps
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+
+from velocity._core.errors import DuplicateKeyError, NotFoundError
+from velocity._core.usage import forwarder
+from velocity.py.api.filtered_writes import CompiledUpdate
+from velocity.py.language.id_field import ID
+from velocity.py.language.upsert import new_document
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bool:
+    """Whether a call of a collection's method can be sent as it is."""
+    if name == "update":
+        return "upsert" not in kwargs
+    if name in ("insert_many", "put_many"):
+        return not isinstance(args[0] if args else kwargs.get("pairs"), Mapping)
+    return True
+
+
+def accepts_mapping(method: Callable[P, T]) -> Callable[P, T]:
+    """Let a method that takes `pairs` take a mapping instead."""
+    run: Callable[..., T] = method
+
+    @wraps(method)
+    @forwarder
+    def call(collection: Collection, /, pairs: Any, **kwargs: Any) -> T:
+        if isinstance(pairs, Mapping):
+            pairs = list(pairs.items())
+        return run(collection, pairs, **kwargs)
+
+    wrapper: Callable[..., T] = call
+    return wrapper
+
+
+def accepts_upsert(update: Callable[P, int]) -> Callable[P, int]:
+    """Implement the `upsert` argument of `update`, which does not receive it."""
+    run: Callable[..., int] = update
+
+    @wraps(update)
+    @forwarder
+    def call(collection: Collection, /, *args: Any, upsert: bool = False, **kwargs: Any) -> int:
+        return (upsert_by_id if upsert else run)(collection, *args, **kwargs)
+
+    wrapper: Callable[..., int] = call
+    return wrapper
+
+
+@forwarder
+def upsert_by_id(
+    collection: Collection, id: str, fields: Any, *, array_filters: Any = None, **options: Any
+) -> int:
+    """Update a document or else insert it. Exactly one of these steps takes effect."""
+    while True:
+        with suppress(NotFoundError):  # the insert reports a dropped collection
+            return collection.update(id, fields, array_filters=array_filters, **options)
+        change = CompiledUpdate(collection, fields, None, array_filters).change()
+        with suppress(DuplicateKeyError):
+            return collection.insert(id, new_document({ID: id}, change).fields, **options)

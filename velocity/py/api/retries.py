@@ -1,0 +1,68 @@
+"""Decides whether and when `run_transaction` retries a transaction."""
+
+from __future__ import annotations
+
+import inspect
+import random
+import time
+from datetime import timedelta
+from typing import TypeVar
+
+from velocity._core.errors import ConfigError
+from velocity.py.api.methods import Timeout
+from velocity.py.api.transaction import Transaction
+from velocity.py.config.settings import seconds_setting
+
+T = TypeVar("T")
+
+BACKOFF_MIN, BACKOFF_MAX = 0.0005, 0.1  # seconds
+
+_jitter = random.SystemRandom()  # differs between forked workers, and ignores random.seed
+
+
+def check_finished(result: T) -> T:
+    """Return the result of a synchronous function, unless its body has yet to run."""
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(
+            "run_transaction requires an ordinary function, got a coroutine function. Use the "
+            "method of velocity.aio instead"
+        )
+    return result
+
+
+class Retries:
+    """The attempts of one call."""
+
+    def __init__(self, max_attempts: int | None, timeout: Timeout) -> None:
+        if max_attempts is not None and (type(max_attempts) is not int or max_attempts < 1):
+            raise ConfigError(
+                f"max_attempts must be a positive integer or None, got {max_attempts!r:.80}"
+            )
+        if isinstance(timeout, timedelta):
+            timeout = timeout.total_seconds()
+        seconds = float("inf") if timeout is None else seconds_setting("timeout", timeout)
+        self._deadline = time.monotonic() + seconds
+        self._max_attempts, self._attempts = max_attempts, 0
+        self._backoff = BACKOFF_MIN
+        self._is_repeatable = True
+
+    def function_ended(self, tx: Transaction) -> None:
+        """Call it before the block ends. A function that ends the transaction itself may have
+        committed it before it failed.
+        """
+        self._is_repeatable = not tx._ended
+
+    def delay(self, tx: Transaction) -> float | None:
+        """Return the seconds to wait after a conflict, or None if it is final."""
+        self._attempts += 1
+        left = self._deadline - time.monotonic()
+        if (
+            left <= 0
+            or self._attempts == self._max_attempts
+            or not self._is_repeatable
+            or any(job.lost for job in tx._completed)
+        ):
+            return None
+        backoff, self._backoff = self._backoff, min(2 * self._backoff, BACKOFF_MAX)
+        return min(_jitter.uniform(0, backoff), left)
