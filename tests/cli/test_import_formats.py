@@ -698,7 +698,7 @@ def copied(tmp_path, capsys):
         assert [
             note
             for note in capsys.readouterr().err.splitlines()
-            if not re.search("is (im|ex)ported as strings|precision of BSON", note)
+            if not re.search("is imported as strings|^velocity export: ", note)
         ] == []
         with velocity.open(tmp_path / "two") as db:
             return {document.id: document.fields for document in db["c"].scan()}

@@ -16,14 +16,16 @@ from velocity.py.cli.formats import (
     delimited,
     excel,
     json_values,
+    msgpack_values,
+    parquet_folders,
     sqlite,
     yaml_files,
 )
 from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
-from velocity.py.cli.formats.extended_json import EXTENDED
+from velocity.py.cli.formats.extended_json import extended_wrappers
 from velocity.py.cli.formats.extensions import format_of
-from velocity.py.cli.formats.nested_lists import unwrap_lists
+from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.streams import (
     START,
     Text,
@@ -37,7 +39,6 @@ from velocity.py.cli.formats.unsupported import reject_unsupported
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
 
-_PACKED_OBJECTS = (*range(0x80, 0x90), 0xDE, 0xDF)
 _MAGIC = {
     b"PAR1": "parquet",
     b"ARROW1": "arrow",
@@ -68,7 +69,7 @@ class Source(NamedTuple):
 
     values: Iterable[tuple[int, Any]]  # each with the number of its line, row or document
     unit: str = "line"
-    wrappers: Wrappers = EXTENDED  # the notation for types that the format lacks
+    wrappers: Wrappers = {}  # the notation for types that the format lacks
     notes: list[str] = []
 
 
@@ -79,32 +80,45 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     start = content.peek(START)[:START]
     reject_unsupported(start, not options.format and not options.encoding)
     format = options.format or _format(start, path)
+    if format in _CONTAINERS and not start:
+        raise InputError(f"the {format} file is empty")
     if format == "json" and not options.format and options.separator:  # only tables have one
         format = "csv"
-    if format == "json":
-        text = Text(content, start, options.encoding)
-        return Source(unwrap_lists(json_values.values(text), options.table))
-    if format == "msgpack":
-        return Source(unwrap_lists(_until_damage(json_values.packed(content)), options.table))
     if format in ("csv", "tsv"):
         if format == "tsv" and options.separator is None and (options.format or b"\t" in start):
             options = options._replace(separator="\t")
         return _delimited(seekable(content, opened), start, options)
+    lines: list[str] = []
+    notes = Notes(lines)
+    if format in ("json", "msgpack"):
+        if format == "json":
+            values = json_values.values(
+                Text(content, start, options.encoding), options.table, notes
+            )
+        else:
+            values = msgpack_values.values(content, options.table, notes)
+        return Source(_until_damage(values), "line", extended_wrappers(notes), lines)
     if format == "yaml":
-        text = Text(content, start, options.encoding)
-        return Source(yaml_files.documents(text, options.table), "document", {})
-    if format == "bson":
-        return Source(_until_damage(bson_files.documents(content)), "document", {})
-    if format == "sqlite":
+        values = yaml_files.documents(Text(content, start, options.encoding), options.table, notes)
+    elif format == "bson":
+        values = bson_files.documents(content, notes)
+    elif format == "sqlite":
         if path == "-" or content is not file:
             path = temporary_copy(content, opened).name
-        return Source(sqlite.rows(path, options.table), "row", {})
-    stream = seekable(content, opened)
-    notes: list[str] = []
-    if format == "xlsx":
-        rows = excel.rows(stream, options.table, options.header, notes)
-        return Source(_until_damage(rows), "row", {}, notes)
-    return Source(columnar.rows(stream, format, notes), "row", {}, notes)
+        values = sqlite.rows(path, options.table)
+    elif format == "xlsx":
+        values = excel.rows(seekable(content, opened), options.table, options.header, lines)
+    else:
+        if path != "-":
+            parquet_folders.note_partition(path, notes)
+        values = columnar.rows(seekable(content, opened), format, notes)
+    return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
+
+
+def read_folder(parts: list[parquet_folders.Part]) -> Source:
+    """Read the Parquet files of a directory."""
+    lines: list[str] = []
+    return Source(_until_damage(parquet_folders.rows(parts, Notes(lines))), "row", {}, lines)
 
 
 def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
@@ -142,7 +156,7 @@ def _format(start: bytes, path: str) -> str:
         raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")
     if named in _NAMED:
         return named
-    if start[:1] and start[0] in _PACKED_OBJECTS:
+    if msgpack_values.is_msgpack(start) or (named == "msgpack" and start[:1] not in (b"{", b"[")):
         return "msgpack"
     if len(start) > 4 and start[3] == 0 and start[2] == 0 and 0 < start[4] < 0x14:
         return "bson"

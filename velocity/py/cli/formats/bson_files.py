@@ -2,53 +2,119 @@
 
 from __future__ import annotations
 
-import datetime as dt
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.formats.conversion import to_field_value
+from velocity.py.cli.formats.conversion import datetimes_in, number
+from velocity.py.cli.formats.extended_json import binary, date, timestamp
+from velocity.py.cli.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
+from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.selection import Selection
 from velocity.py.cli.formats.streams import missing_library
 
+_EMPTY = 5  # bytes of an empty document
+_PLAIN = (type(None), bool, int, float, str, bytes)
 
-def documents(file: IO[bytes]) -> Iterator[tuple[int, Any]]:
+
+class _Fields(dict[str, Any]):
+    """An object that records a duplicate name, of which the decoder keeps only the last value."""
+
+    duplicate: str | None = None
+
+    def __setitem__(self, name: str, value: Any) -> None:
+        if name in self:
+            self.duplicate = name
+        super().__setitem__(name, value)
+
+
+def _bson() -> Any:
     try:
         import bson
     except ImportError:
         raise missing_library("--format bson", "pymongo") from None
-    options: bson.CodecOptions[dict[str, Any]] = bson.CodecOptions(
-        tz_aware=True,
-        tzinfo=dt.timezone.utc,
-        uuid_representation=bson.binary.UuidRepresentation.STANDARD,
-    )
-    number = 0
-    try:
-        for document in bson.decode_file_iter(file, options):
-            number += 1
-            try:
-                yield number, to_field_value(_to_builtin(document))
-            except InputError as error:
-                yield number, error
-            except RecursionError:
-                yield number, InputError("the document is nested too deeply")
-    except bson.errors.InvalidBSON as error:
-        yield number + 1, CorruptInputError(f"invalid BSON: {error}")
+    return bson
 
 
-def _to_builtin(value: Any) -> Any:
-    """Convert the driver's types to standard Python types."""
-    import bson
+def documents(file: IO[bytes], notes: Notes) -> Iterator[tuple[int, Any]]:
+    """Yield each document with its number. Raises CorruptInputError."""
+    bson = _bson()
+    options = bson.CodecOptions(_Fields, datetime_conversion=bson.DatetimeConversion.DATETIME_MS)
+    for position, data in enumerate(_encoded_documents(file), 1):
+        try:
+            yield position, _converted(bson, bson.decode(data, options), notes)
+        except InputError as error:
+            yield position, error
+        except RecursionError:
+            yield position, too_deep()
+        except (bson.errors.BSONError, ArithmeticError) as error:  # also an invalid decimal
+            is_deep = "recursion" in str(error)
+            yield position, too_deep() if is_deep else InputError(f"invalid BSON: {error}")
 
-    if isinstance(value, bson.ObjectId):
+
+def _encoded_documents(file: IO[bytes]) -> Iterator[bytes]:
+    """Split the file, so that a document that cannot be decoded does not hide the next."""
+    while start := file.read(4):
+        size = int.from_bytes(start, "little")
+        if not _EMPTY <= size <= ENCODED_MAX:
+            raise CorruptInputError(
+                f"invalid BSON: a document must have between {_EMPTY} bytes and "
+                f"{ENCODED_MAX >> 20} MiB, got {size:,} bytes"
+            )
+        data = start + file.read(size - 4)
+        if len(data) < size:
+            raise CorruptInputError("invalid BSON: the file ends inside a document")
+        if data[-1]:
+            raise CorruptInputError("invalid BSON: a document does not end where it should")
+        yield data
+
+
+def _converted(bson: Any, value: Any, notes: Notes) -> Any:
+    """Convert the driver's types, many of which are subclasses of Python's, to field values."""
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    if isinstance(value, dict):
+        if (duplicate := getattr(value, "duplicate", None)) is not None:
+            raise InputError(f"duplicate field {duplicate!r:.80}")
+        return {name: _converted(bson, item, notes) for name, item in value.items()}
+    if kind is list:
+        return [_converted(bson, item, notes) for item in value]
+    if kind is bson.Int64:
+        return int(value)
+    if kind is bson.ObjectId:
         return str(value)
-    if isinstance(value, bson.Decimal128):
-        return value.to_decimal()
-    if isinstance(value, bson.Timestamp):
-        return value.as_datetime()
-    if isinstance(value, bson.DBRef):
-        return _to_builtin(value.as_doc())
-    if isinstance(value, Mapping):
-        return {name: _to_builtin(item) for name, item in value.items()}
-    if isinstance(value, list):
-        return [_to_builtin(item) for item in value]
-    return value
+    if kind is bson.DatetimeMS:
+        return date(int(value))
+    if kind is bson.Decimal128:
+        return number(value.to_decimal())
+    if kind is bson.Binary:
+        return binary(bytes(value), value.subtype, notes)
+    if kind is bson.Timestamp:
+        return timestamp(value.time, value.inc, notes)
+    if kind is bson.DBRef:
+        return _converted(bson, value.as_doc(), notes)
+    if kind is bson.Code and not value.scope:
+        notes.add("JavaScript code is imported as strings")
+        return str(value)
+    raise InputError(f"unsupported type {kind.__name__}: {value!r:.80}")
+
+
+def write(file: IO[bytes], selection: Selection) -> None:
+    bson = _bson()
+    for id, fields in selection.rows():
+        for name, value in fields.items():
+            for instant in datetimes_in(value):
+                if instant.microsecond % 1000:
+                    effect = "datetimes are truncated to milliseconds, the precision of BSON"
+                    selection.warn(name, id, effect)
+                if instant.utcoffset():
+                    selection.warn(name, id, "datetimes are converted to UTC")
+        try:
+            data = bson.encode(fields)
+        except (bson.errors.BSONError, OverflowError) as error:
+            raise InputError(f"document {id!r} cannot be stored as BSON: {error!s:.200}") from None
+        if len(data) > DOCUMENT_MAX:
+            effect = f"MongoDB rejects documents of more than {DOCUMENT_MAX >> 20} MiB"
+            selection.warn(selection.id_field, id, effect)
+        file.write(data)

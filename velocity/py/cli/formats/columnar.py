@@ -1,114 +1,249 @@
-"""Parquet and Arrow (also Feather) files, through pyarrow."""
+"""Reads Parquet and Arrow (also Feather) files, through pyarrow."""
 
 from __future__ import annotations
 
+import json
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.formats.conversion import to_field_value
+from velocity.py.cli.formats.arrow_values import (
+    Convert,
+    Converters,
+    check_names,
+    nanoseconds_note,
+)
+from velocity.py.cli.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_large
+from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.streams import missing_library
 
 BATCH = 10_000  # rows in memory at a time
+BATCH_BYTES = 8 << 20  # limits a batch of large rows
 
-_EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
 _END_OF_STREAM = (b"\xff\xff\xff\xff\0\0\0\0", b"\0\0\0\0")  # the second: before Arrow 0.15
 
 
-def rows(file: IO[bytes], format: str, notes: list[str]) -> Iterator[tuple[int, Any]]:
+def rows(file: IO[bytes], format: str, notes: Notes) -> Iterator[tuple[int, Any]]:
+    """Yield each row as a document, with its number. Raises CorruptInputError."""
     try:
         import pyarrow
     except ImportError:
         raise missing_library(f"--format {format}", "pyarrow") from None
-    number = 0
     try:
-        for batch in _batches(file, format):
-            columns = [_readable(*each, notes) for each in zip(batch.schema, batch.columns)]
-            for document in _documents(pyarrow.record_batch(columns, batch.schema.names)):
-                number += 1
-                yield number, document
-    except (pyarrow.ArrowInvalid, OSError, EOFError) as error:
-        yield number + 1, CorruptInputError(f"the {format} file is truncated or corrupt: {error}")
+        yield from enumerate((_parquet if format == "parquet" else _arrow)(file, notes), 1)
+    except pyarrow.ArrowNotImplementedError as error:
+        raise InputError(
+            f"the {format} file has a type or feature that pyarrow cannot read: {error}"
+        ) from None
+    except MemoryError:  # pyarrow's is also an ArrowException
+        raise
+    except (pyarrow.ArrowException, OSError, EOFError, ValueError, OverflowError) as error:
+        raise CorruptInputError(f"the {format} file is truncated or corrupt: {error}") from None
 
 
-def _readable(field: Any, column: Any, notes: list[str]) -> Any:
-    """Cast nanosecond times to microseconds. Adds a note if a column loses precision or meaning."""
-    import pyarrow
+def _parquet(file: IO[bytes], notes: Notes) -> Iterator[Any]:
+    from pyarrow.parquet import ParquetFile
 
-    kind, note = field.type, None
-    extension = getattr(kind, "extension_name", None) or (field.metadata or {}).get(_EXTENSION)
-    if extension and pyarrow.types.is_integer(getattr(kind, "storage_type", kind)):
-        column = getattr(column, "storage", column)
-        note = (
-            f"column {field.name!r} has an extension type, such as a pandas period, and is "
-            "imported as its underlying integers"
+    metadata = ParquetFile(file).metadata
+    leaves = [metadata.schema.column(number) for number in range(metadata.num_columns)]
+
+    def reader(int96_unit: str) -> Any:
+        return ParquetFile(
+            file,
+            metadata=metadata,
+            # As dictionaries, so that a long value that many rows repeat is in memory only once.
+            read_dictionary=_dictionary_encoded(metadata),
+            coerce_int96_timestamp_unit=int96_unit,
+            page_checksum_verification=True,
+            pre_buffer=False,
+            buffer_size=1 << 16,
         )
-    elif getattr(kind, "unit", None) == "ns":
-        if pyarrow.types.is_timestamp(kind):
-            coarser = pyarrow.timestamp("us", kind.tz)
-        else:
-            coarser = (pyarrow.time64 if pyarrow.types.is_time(kind) else pyarrow.duration)("us")
-        original, column = column, column.cast(coarser, safe=False)
-        if not column.cast(kind).equals(original):
-            note = f"column {field.name!r} has nanoseconds, which are truncated to microseconds"
-    if note and note not in notes:
-        notes.append(note)
-    return column
+
+    source = reader("us")  # as nanoseconds, years outside 1677 to 2262 would wrap around
+    intervals = (leaf.converted_type == "INTERVAL" for leaf in leaves)
+    batches = _parquet_batches(source)
+    yield from _rows(source.schema_arrow, batches, intervals, lambda: metadata.num_rows, notes)
+    for leaf in leaves:
+        if leaf.physical_type == "INT96" and _has_nanoseconds(source, reader("ns"), leaf.path):
+            notes.add(nanoseconds_note(leaf.path))
 
 
-def _documents(batch: Any) -> list[Any]:
-    """Convert each row to a document, or to an InputError if that fails."""
-    try:
-        return [to_field_value(row) for row in batch.to_pylist(maps_as_pydicts="strict")]
-    except (InputError, ArithmeticError, LookupError, ValueError) as error:
-        if batch.num_rows > 1:
-            half = batch.num_rows // 2
-            return _documents(batch.slice(0, half)) + _documents(batch.slice(half))
-        known = isinstance(error, InputError)
-        return [error if known else InputError(f"cannot read a value: {error}")]
+def _dictionary_encoded(metadata: Any) -> list[int]:
+    """Return the numbers of the string and binary columns that have a dictionary."""
+    groups = [metadata.row_group(number) for number in range(metadata.num_row_groups)]
+    return [
+        number
+        for number in range(metadata.num_columns)
+        if (leaf := metadata.schema.column(number)).physical_type == "BYTE_ARRAY"
+        and leaf.logical_type.type in ("STRING", "NONE")
+        and any(group.column(number).has_dictionary_page for group in groups)
+    ]
 
 
-def _batches(file: IO[bytes], format: str) -> Iterator[Any]:
+def _parquet_batches(source: Any, columns: list[str] | None = None) -> Iterator[Any]:
+    """Yield batches whose size in memory is limited, as far as the file's metadata shows it."""
+    total = 0
+    for number in range(source.num_row_groups):
+        group = source.metadata.row_group(number)
+        chunks = [group.column(each) for each in range(group.num_columns)]
+        count = max(group.num_rows, 1)
+        values = sum(chunk.num_values for chunk in chunks) // count
+        size = sum(chunk.total_uncompressed_size for chunk in chunks) // count
+        if values > DOCUMENT_MAX or size > ENCODED_MAX:
+            raise CorruptInputError(str(too_large()))
+        length = max(1, min(BATCH, BATCH_BYTES // max(size + 8 * values, 1)))
+        for batch in source.iter_batches(length, [number], columns, use_threads=False):
+            total += batch.num_rows
+            yield batch
+    if total != source.metadata.num_rows:
+        raise EOFError(f"it has {total:,} rows instead of {source.metadata.num_rows:,}")
+
+
+def _has_nanoseconds(coarse: Any, fine: Any, path: str) -> bool:
+    """Compare the two readings of an INT96 column. Both sides wrap around in the same way."""
+    from pyarrow import compute
+
+    for us, ns in zip(_parquet_batches(coarse, [path]), _parquet_batches(fine, [path])):
+        for left, right in zip(
+            _timestamps(us.to_struct_array()), _timestamps(ns.to_struct_array())
+        ):
+            scaled = compute.multiply(left.view("int64"), 1000)
+            if not scaled.equals(right.view("int64")):
+                return True
+    return False
+
+
+def _timestamps(array: Any) -> Iterator[Any]:
+    """Yield the arrays of timestamps that are nested in an array."""
+    from pyarrow import types
+
+    if types.is_timestamp(array.type):
+        yield array
+    elif types.is_struct(array.type):
+        for child in array.flatten():
+            yield from _timestamps(child)
+    elif hasattr(array, "values"):
+        yield from _timestamps(array.values)
+
+
+def _arrow(file: IO[bytes], notes: Notes) -> Iterator[Any]:
     import pyarrow
 
-    if format == "parquet":
-        import pyarrow.parquet
-
-        table = pyarrow.parquet.ParquetFile(file, page_checksum_verification=True)
-        yield from table.iter_batches(BATCH)
-        return
-    start = file.read(6)
+    is_stream = file.read(6) != b"ARROW1"
     file.seek(0)
-    if start == b"ARROW1":
-        reader = pyarrow.ipc.open_file(file)
-        for number in range(reader.num_record_batches):
-            yield from _parts(reader.get_batch(number))
-    else:
-        yield from _streams(file)
+    if is_stream:
+        yield from _streams(file, notes)
+        return
+    reader = pyarrow.ipc.open_file(file, options=pyarrow.ipc.IpcReadOptions(use_threads=False))
+
+    def batches() -> Iterator[Any]:
+        return map(reader.get_batch, range(reader.num_record_batches))
+
+    def count() -> int:
+        return sum(batch.num_rows for batch in batches())
+
+    yield from _rows(reader.schema, _slices(batches()), iter(()), count, notes)
 
 
-def _streams(file: IO[bytes]) -> Iterator[Any]:
-    """The batches of concatenated Arrow streams. Raises EOFError if one has no end marker: pyarrow
-    accepts a stream that is truncated between two batches."""
+def _streams(file: IO[bytes], notes: Notes) -> Iterator[Any]:
+    """Yield the rows of concatenated Arrow streams."""
     import pyarrow
 
     size = file.seek(0, os.SEEK_END)
-    file.seek(0)
-    while True:
-        reader = pyarrow.ipc.open_stream(file)
+    start = 0
+
+    def batches() -> Iterator[Any]:
+        """Raises EOFError if the end marker is missing, which pyarrow accepts."""
+        file.seek(start)
+        reader = pyarrow.ipc.open_stream(
+            file, options=pyarrow.ipc.IpcReadOptions(use_threads=False)
+        )
         end = file.tell()
         for batch in reader:
             end = file.tell()
-            yield from _parts(batch)
+            yield batch
         marker_size = file.tell() - end
         file.seek(end)
         if file.read(marker_size) not in _END_OF_STREAM:
             raise EOFError("it ends before the end-of-stream marker")
-        if file.tell() == size:
+
+    def count() -> int:
+        return sum(batch.num_rows for batch in batches())
+
+    while True:
+        file.seek(start)
+        schema = pyarrow.ipc.open_stream(file).schema
+        yield from _rows(schema, _slices(batches()), iter(()), count, notes)
+        if (start := file.tell()) == size:
             return
 
 
-def _parts(batch: Any) -> Iterator[Any]:
-    for start in range(0, batch.num_rows, BATCH):
-        yield batch.slice(start, BATCH)
+def _slices(batches: Iterator[Any]) -> Iterator[Any]:
+    for batch in batches:
+        batch.validate(full=True)  # pyarrow trusts the offsets in a file
+        length = max(1, min(BATCH, BATCH_BYTES * batch.num_rows // max(batch.nbytes, 1)))
+        for start in range(0, batch.num_rows, length):
+            yield batch.slice(start, length)
+
+
+def _rows(
+    schema: Any,
+    batches: Iterator[Any],
+    intervals: Iterator[bool],
+    count: Callable[[], int],
+    notes: Notes,
+) -> Iterator[Any]:
+    """Yield a document or an InputError for each row. `count` returns the number of rows."""
+    check_names(schema.names)
+    converters = Converters(notes, intervals)
+    converts = {field.name: converters.of_field(field, field.name) for field in schema}
+    name, index = _range_index(schema, count, notes)
+    documents = (each for batch in batches for each in _documents(batch, converts))
+    for number, document in enumerate(documents):
+        if number < len(index) and isinstance(document, dict):
+            document = {name: index[number], **document}
+        yield document
+
+
+def _range_index(schema: Any, count: Callable[[], int], notes: Notes) -> tuple[str, range]:
+    """Return the name and values of a pandas index that is stored only as metadata.
+
+    The range is empty if there is none to import.
+    """
+    try:
+        (described,) = json.loads(schema.metadata[b"pandas"])["index_columns"]
+        name = described["name"]
+        index = range(described["start"], described["stop"], described["step"])
+        length = len(index)
+    except (TypeError, LookupError, ValueError, OverflowError, RecursionError):
+        return "", range(0)  # not written by pandas, or the index is a column
+    if name is None:
+        if not length or index == range(length):
+            return "", range(0)
+        reason = "it has no name"
+    elif str(name) in schema.names:
+        reason = f"a column has the same name, {name!r}"
+    elif length != count():
+        reason = f"{name!r} does not match the number of rows"
+    else:
+        return str(name), index
+    notes.add(f"the pandas index {index} is not imported, because {reason}", ("index", name))
+    return "", range(0)
+
+
+def _documents(batch: Any, converts: dict[str, Convert]) -> Iterator[Any]:
+    """Convert each row to a document, or to an InputError if that fails."""
+    try:
+        columns = [convert(array) for convert, array in zip(converts.values(), batch.columns)]
+    except InputError as error:
+        if batch.num_rows == 1:
+            yield error
+            return
+    else:
+        for _, *row in zip(range(batch.num_rows), *columns):
+            yield dict(zip(converts, row))
+        return
+    half = batch.num_rows // 2
+    yield from _documents(batch.slice(0, half), converts)
+    yield from _documents(batch.slice(half), converts)

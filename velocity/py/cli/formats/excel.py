@@ -1,15 +1,15 @@
-"""Reads Excel workbooks, through openpyxl."""
+"""Reads a sheet of an Excel workbook."""
 
 from __future__ import annotations
 
-import zlib
+import math
+import re
 from collections.abc import Iterator
-from datetime import datetime, time
-from itertools import islice
+from functools import cache
+from itertools import chain, islice
 from typing import IO, Any
-from zipfile import BadZipFile
 
-from velocity.py.cli.common.errors import CorruptInputError, InputError
+from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.cells import Column
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.header import (
@@ -21,8 +21,13 @@ from velocity.py.cli.formats.header import (
     header_row,
     too_many_cells,
 )
+from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.number_formats import NumberFormat
 from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.tables import not_found
+from velocity.py.cli.formats.workbooks import Cell, Range, Workbook, reporting_corruption
+
+_INTEGER = re.compile(r"-?[0-9]{1,18}")
 
 
 def rows(
@@ -30,39 +35,28 @@ def rows(
 ) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a sheet as documents, with their row numbers. Raises CorruptInputError."""
     try:
-        yield from _rows(file, table, header, notes)
-    except (BadZipFile, EOFError, zlib.error, SyntaxError) as error:  # XML parsers: SyntaxError
-        raise CorruptInputError(f"the xlsx file is truncated or corrupt: {error}") from None
-
-
-def _rows(
-    file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
-) -> Iterator[tuple[int, Any]]:
-    try:
-        import openpyxl
+        import openpyxl  # noqa: F401
     except ImportError:
         raise missing_library("reading an Excel file", "openpyxl") from None
-    try:
-        book = openpyxl.load_workbook(file, read_only=True, data_only=True)
-    except Exception as error:  # zipfile and XML errors, or KeyError
-        raise InputError(f"not a valid Excel workbook: {error}") from None
-    sheet = _sheet(book, table)
-    sheet.reset_dimensions()  # some programs write wrong dimensions
-    first = list(islice(sheet.iter_rows(values_only=True), SAMPLE_ROWS))
+    with reporting_corruption():
+        book = Workbook(file)
+        sheet = _sheet(book, table)
+    yield from _documents(_cells(book, sheet, Notes(notes)), header, notes)
+
+
+def _documents(
+    rows: Iterator[tuple[int, list[Any]]], header: list[str] | None, notes: list[str]
+) -> Iterator[tuple[int, Any]]:
+    first = list(islice(rows, SAMPLE_ROWS))
     last = -1  # the last row before the data
     names = Names(header or [])
-    if header is None:
-        at, last = header_row(first, notes)
-        names = column_names(first[at] if first else (), at + 1)
+    if header is None and first:
+        at, last = header_row([cells for _, cells in first], notes)
+        names = column_names(first[at][1], first[at][0])
     totals = Totals(len(names))
     texts = [Column(name) for name in names]
     previous: tuple[int, list[Any]] | None = None  # held back, since it may be a totals row
-    blank = False  # whether a stored cell has no value, like an uncalculated formula
-    for number, row in enumerate(sheet.iter_rows(min_row=last + 2), last + 2):
-        blank = blank or any(map(_is_blank, row))
-        cells = [_value(cell) for cell in row]
-        if not filled(cells):
-            continue
+    for number, cells in chain(first[last + 1 :], rows):
         if previous:
             totals.add(previous[1])
             yield previous[0], _document(names, previous[1])
@@ -75,38 +69,6 @@ def _rows(
     elif previous:
         yield previous[0], _document(names, previous[1])
     notes += filter(None, (column.text_cells_note("row") for column in texts))
-    if blank and (coordinate := _uncalculated(sheet, openpyxl.load_workbook(file, read_only=True))):
-        notes.append(
-            f"formulas without a calculated value, as in {coordinate}, are imported as null. To "
-            "calculate them, open the file in a spreadsheet program and save it"
-        )
-
-
-def _is_blank(cell: Any) -> bool:
-    """Return whether a cell is stored without a value. Absent cells have no coordinate."""
-    return cell.value is None and cell.data_type == "n" and hasattr(cell, "coordinate")
-
-
-def _uncalculated(sheet: Any, formulas: Any) -> str | None:
-    """Return the coordinate of the first formula without a value, or None.
-
-    `formulas` is the same workbook, loaded with formulas instead of values.
-    """
-    formula_sheet = formulas[sheet.title]
-    formula_sheet.reset_dimensions()
-    for row, formula_row in zip(sheet.iter_rows(), formula_sheet.iter_rows()):
-        for cell, source in zip(row, formula_row):
-            if source.data_type == "f" and _is_blank(cell):
-                return str(cell.coordinate)
-    return None
-
-
-def _value(cell: Any) -> Any:
-    """Return a cell's value. A datetime that is formatted without a time becomes a date."""
-    value = cell.value
-    if isinstance(value, datetime) and value.time() == time() and "h" not in cell.number_format:
-        return value.date()
-    return value
 
 
 def _document(names: Names, cells: list[Any]) -> dict[str, Any] | InputError:
@@ -119,18 +81,112 @@ def _document(names: Names, cells: list[Any]) -> dict[str, Any] | InputError:
         return error
 
 
-def _sheet(book: Any, table: str | None) -> Any:
-    names = book.sheetnames
+def _sheet(book: Workbook, table: str | None) -> str:
+    names = list(book.sheets)
     if table is not None:
         if table not in names:
             raise not_found("sheet", table, names)
-        return book[table]
-    used = [sheet for sheet in book.worksheets if _has_rows(sheet)]
+        return table
+    if not names:
+        raise InputError("the workbook has no sheet with cells")
+    used = [name for name in names if next(book.rows(name), None)]
     if len(used) > 1:
-        titles = ", ".join(repr(sheet.title) for sheet in used)
+        titles = ", ".join(map(repr, used))
         raise InputError(f"more than one sheet has data ({titles}). Select one with --table")
-    return used[0] if used else book.worksheets[0]
+    return (used or names)[0]
 
 
-def _has_rows(sheet: Any) -> bool:
-    return any(map(filled, sheet.iter_rows(values_only=True)))
+def _cells(book: Workbook, sheet: str, notes: Notes) -> Iterator[tuple[int, list[Any]]]:
+    """Yield the number and the values of each row that is not empty."""
+    with reporting_corruption():
+        if link := book.first_link(sheet):
+            notes.add(f"hyperlinks, as in {link}, are imported as their text, without the address")
+        if book.has_comments(sheet):
+            notes.add("the comments of cells are not imported")
+        merged = _Merged(book.merged_ranges(sheet), notes)
+        reader = _Values(book, notes)
+        for number, cells in book.rows(sheet):
+            merged.fill(number, cells)
+            values: list[Any] = [None] * max(cells)
+            for column, cell in cells.items():
+                values[column - 1] = reader.value(cell, number, column)
+            yield number, values
+
+
+class _Merged:
+    """Repeats the value of a merged range in each of its rows."""
+
+    def __init__(self, ranges: list[Range], notes: Notes) -> None:
+        self._waiting = ranges[::-1]
+        self._open: dict[int, tuple[Range, Cell]] = {}  # by column
+        self._notes = notes
+
+    def fill(self, number: int, cells: dict[int, Cell]) -> None:
+        while self._waiting and self._waiting[-1].top <= number:
+            area = self._waiting.pop()
+            if area.top == number and area.left in cells:
+                self._open[area.left] = area, cells[area.left]
+                self._notes.add(
+                    f"the value of merged cells, such as {area.name}, is imported in each of their "
+                    "rows, in the first of their columns",
+                    "merged",
+                )
+        self._open = {left: each for left, each in self._open.items() if each[0].bottom >= number}
+        for left, (_, cell) in self._open.items():
+            cells.setdefault(left, cell)
+
+
+class _Values:
+    """Converts stored cells to values."""
+
+    def __init__(self, book: Workbook, notes: Notes) -> None:
+        self._notes = notes
+        formats = dict(enumerate(book.formats))
+        self._format = cache(lambda style: NumberFormat(formats.get(style, 0), book.starts_in_1904))
+
+    def value(self, cell: Cell, row: int, column: int) -> Any:
+        kind, text, style = cell
+        if text is None:
+            self._notes.add(
+                f"formulas without a calculated value, as in {_name(row, column)}, are imported as "
+                "null. To calculate them, open the file in a spreadsheet program and save it",
+                "formulas",
+            )
+        elif kind == "n":
+            return self._number(text, self._format(style), row, column)
+        elif kind == "b":
+            return text.strip().lower() in ("1", "true")
+        elif kind == "d":
+            from openpyxl.utils.datetime import from_ISO8601
+
+            return self._format(style).shown(from_ISO8601(text))
+        elif kind == "e":
+            self._notes.add(
+                f"the error value {text:.20}, as in {_name(row, column)}, is a string unless you "
+                f"pass --null '{text:.20}'",
+                text,
+            )
+        return text
+
+    def _number(self, text: str, format: NumberFormat, row: int, column: int) -> Any:
+        number = int(text) if _INTEGER.fullmatch(text) else float(text)
+        if not math.isfinite(number):
+            return text
+        if format.is_date:
+            if (value := format.date(number)) is not None:
+                return value
+            effect = f"{number} is not a valid date, and is imported as a number"
+        elif not format.pads:
+            return number
+        elif (value := format.padded(number)) is not None:
+            effect = f"numbers with the format {format.code} are imported as strings, as in {value}"
+        else:
+            effect = f"{number} is imported as a number, without its format {format.code}"
+        self._notes.add(f"cell {_name(row, column)}: {effect}", (column, format, value is None))
+        return number if value is None else value
+
+
+def _name(row: int, column: int) -> str:
+    from openpyxl.utils import get_column_letter
+
+    return f"{get_column_letter(column)}{row}"

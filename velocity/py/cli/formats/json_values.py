@@ -1,29 +1,39 @@
-"""Reads JSON and msgpack.
+"""Reads JSON.
 
 JSON values may be on one line each, span several lines, or be the items of an array.
 """
 
 from __future__ import annotations
 
-import io
 import json
 import re
 from collections.abc import Iterator
+from itertools import count
 from typing import Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.common.json_text import DECODER
-from velocity.py.cli.formats.streams import Text, chunks_of, missing_library
+from velocity.py.cli.common.json_text import is_out_of_float_range
+from velocity.py.cli.formats.conversion import duplicate_field, is_rounded
+from velocity.py.cli.formats.limits import CONTAINERS_MAX, DOCUMENT_MAX, too_deep, too_large
+from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.streams import Text
+from velocity.py.cli.formats.tables import not_found
 
-VALUE_MAX = 1 << 28  # characters per value: enough for a 16 MiB document in any notation
+VALUE_MAX = 1 << 27  # characters per value: enough for a 16 MiB document in any notation
 
 _TOKEN_MAX = 16  # an error this close to the end of the window may be an incomplete token
+_DIGITS_MAX = 100  # of an integer that is converted, which takes quadratic time
 _SPACE = re.compile(r"[\s\ufeff]*")
+_STRUCTURE = re.compile(r'[][{}"]')
+_STRING_END = re.compile(r'\\.|"')
+_NUMBER_END = re.compile(r"[-+.eE\d]*\Z")
 
 
-def values(text: Text) -> Iterator[tuple[int, Any]]:
-    """Yield each value with its line number."""
-    return _Json(text).values()
+def values(
+    text: Text, table: str | None = None, notes: Notes | None = None
+) -> Iterator[tuple[int, Any]]:
+    """Yield each value, or each item of its list `table`, with its line number."""
+    return _Json(text, table, notes or Notes([])).values()
 
 
 def decoded(data: bytes, otherwise: str) -> str:
@@ -35,8 +45,14 @@ def decoded(data: bytes, otherwise: str) -> str:
 class _Json:
     """Reads a file through a sliding window that grows to hold one value."""
 
-    def __init__(self, text: Text) -> None:
+    def __init__(self, text: Text, table: str | None, notes: Notes) -> None:
         self._source = text
+        self._table = table
+        self._notes = notes
+        self._decoder = json.JSONDecoder(
+            object_pairs_hook=self._object, parse_float=self._float, parse_int=self._integer
+        )
+        self._problem: InputError | None = None  # of the current value, whose syntax may be valid
         self._text = ""
         self._at = 0  # the read position in `_text`
         self._line = 1  # the line number at that position
@@ -46,10 +62,9 @@ class _Json:
             array = False
             try:
                 while self._next():
-                    if array := self._text[self._at] == "[":
-                        yield from self._items()
-                    else:
-                        yield self._value()
+                    array = self._text[self._at] == "["
+                    for _ in self._members("]") if array else [None]:
+                        yield from self._documents()
                 return
             except InputError as error:
                 if array or self._source.broken:
@@ -70,40 +85,105 @@ class _Json:
         self._move(at + 1)
         return True
 
-    def _items(self) -> Iterator[tuple[int, Any]]:
-        """Yield the items of an array, which may be larger than memory."""
-        self._move(self._at + 1)
-        if self._take("]"):
-            return
-        while self._next():
+    def _documents(self) -> Iterator[tuple[int, Any]]:
+        """Yield the next value, or the items of its list, which may be larger than memory."""
+        if self._table is None:
             yield self._value()
-            if self._take("]"):
+            return
+        line, lists, found = self._line, [], False
+        if not self._starts_with("{"):
+            self._value()
+        else:
+            for _ in self._members("}"):
+                name = self._name()
+                if not self._starts_with("["):
+                    self._value()
+                    continue
+                found |= name == self._table
+                for index in self._members("]"):
+                    item = self._value()
+                    if not index and isinstance(item[1], dict):
+                        lists.append(name)
+                    if name == self._table:
+                        yield item
+        if not found:
+            yield line, not_found("list", self._table, lists)
+
+    def _members(self, closing: str) -> Iterator[int]:
+        """Step through an array or object. The caller reads one member at each step."""
+        self._move(self._at + 1)
+        if self._take(closing):
+            return
+        for index in count():
+            if not self._next():
+                raise self._unreadable("", self._at)
+            yield index
+            if self._take(closing):
                 return
             if not self._take(","):
                 raise self._unreadable("missing comma", self._at)
-        raise self._unreadable("", self._at)
+
+    def _name(self) -> Any:
+        if not self._starts_with('"'):
+            raise self._unreadable("expected a name in double quotes", self._at)
+        name = self._value()[1]
+        if not self._take(":") or not self._next():
+            raise self._unreadable("missing colon", self._at)
+        return name
+
+    def _starts_with(self, character: str) -> bool:
+        return self._next() and self._text[self._at] == character
 
     def _take(self, character: str) -> bool:
-        there = self._next() and self._text[self._at] == character
+        there = self._starts_with(character)
         if there:
             self._move(self._at + 1)
         return there
 
     def _value(self) -> tuple[int, Any]:
+        """Return the next value, or the InputError for it. Raises InputError if it has no end."""
         while True:
+            self._problem = None
             try:
-                value, end = DECODER.raw_decode(self._text, self._at)
-                if end < len(self._text) or self._text[end - 1] in '}]"' or not self._fill():
+                value, end = self._decoder.raw_decode(self._text, self._at)
+                is_closed = self._text[end - 1] in '}]"'
+                if is_closed or not _NUMBER_END.match(self._text, end) or not self._fill():
                     break
             except json.JSONDecodeError as error:
                 near_end = error.pos > len(self._text) - _TOKEN_MAX
                 if not (near_end or error.msg.startswith("Unterminated")) or not self._fill():
                     raise self._unreadable(error.msg, error.pos) from None
             except RecursionError:
-                raise InputError("invalid JSON: nested too deeply") from None
+                raise too_deep() from None
+            if _has_too_many_values(self._text, self._at):
+                raise InputError(f"{too_large()}. To import a list that it contains, use --table")
         line = self._line
         self._move(end)
-        return line, value
+        return line, self._problem or value
+
+    def _object(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        fields = dict(pairs)
+        if len(fields) != len(pairs):
+            self._problem = self._problem or duplicate_field(pairs)
+        return fields
+
+    def _float(self, literal: str) -> float:
+        number = float(literal)
+        if is_out_of_float_range(literal, number):
+            size = "large" if number else "small"
+            self._problem = self._problem or InputError(f"{literal:.80} is too {size} for a float")
+        elif is_rounded(literal, number):
+            self._notes.rounded(literal)
+        return number
+
+    def _integer(self, literal: str) -> int:
+        if len(literal) <= _DIGITS_MAX:
+            return int(literal)
+        self._problem = self._problem or InputError(
+            f"integers must be between -2**63 and 2**63-1, got one of {len(literal):,} characters. "
+            "Store larger values as strings"
+        )
+        return 0
 
     def _next(self) -> bool:
         """Skip white space. Returns whether anything follows."""
@@ -151,43 +231,27 @@ class _Json:
         return InputError(f"invalid JSON: {why.removesuffix(' at')}{where}, at {excerpt!r}")
 
 
-def msgpack() -> Any:
-    try:
-        import msgpack
-    except ImportError:
-        raise missing_library("--format msgpack", "msgpack") from None
-    return msgpack
+def _has_too_many_values(text: str, at: int) -> bool:
+    """Return whether the value at `at`, which may be incomplete, cannot fit in a document.
 
-
-def packed(file: io.BufferedReader) -> Iterator[tuple[int, Any]]:
-    """Yield each object of a msgpack file with its number."""
-    unknown: list[int] = []  # the extension types in the current object
-    objects = msgpack().Unpacker(
-        raw=False, ext_hook=lambda code, _: unknown.append(code), timestamp=3
-    )
-    number, size, consumed = 0, 0, 0
-    for chunk in chunks_of(file):
-        if not size and chunk.startswith((b"{", b"[")):
-            yield (
-                1,
-                CorruptInputError("the file looks like JSON, not msgpack. Omit --format msgpack"),
-            )
-            return
-        size += len(chunk)
-        objects.feed(chunk)
-        while True:
-            try:
-                item = next(objects)
-            except StopIteration:
-                break
-            except (ValueError, TypeError) as error:
-                reason = str(error) or "unknown type or nested too deeply"  # these have no text
-                yield number + 1, CorruptInputError(f"invalid msgpack: {reason}")
-                return
-            number, consumed = number + 1, objects.tell()
-            if unknown:
-                item = InputError(f"unsupported msgpack extension type {unknown[0]}")
-                unknown.clear()
-            yield number, item
-    if consumed != size:
-        yield number + 1, CorruptInputError("invalid msgpack: the file ends inside an object")
+    Parsed, such a value would take up to 25 times the memory of its text.
+    """
+    containers = text.count("[", at) + text.count("{", at)
+    if containers <= CONTAINERS_MAX and text.count(",", at) <= DOCUMENT_MAX:
+        return False
+    containers = commas = depth = 0
+    while found := _STRUCTURE.search(text, at):
+        commas += text.count(",", at, found.start())
+        at = found.end()
+        if found[0] == '"':
+            ends = (each.end() for each in _STRING_END.finditer(text, at) if each[0] == '"')
+            at = next(ends, len(text))
+        elif found[0] in "[{":
+            containers, depth = containers + 1, depth + 1
+        else:
+            depth -= 1
+        if not depth or containers > CONTAINERS_MAX:
+            break
+    else:
+        commas += text.count(",", at)
+    return containers > CONTAINERS_MAX or commas > DOCUMENT_MAX

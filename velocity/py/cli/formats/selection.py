@@ -48,7 +48,7 @@ class Selection:
                 effect = "import requires ids of one type, but strings and integers are mixed"
                 self.warn(self.id_field, document.id, effect)
             if document.expires is not None:
-                self.warn_of_file(
+                self.add_warning(
                     "expiry times are not exported. To keep them, export JSON or msgpack without "
                     "--id-field"
                 )
@@ -68,8 +68,8 @@ class Selection:
         """Record that a field would not be imported unchanged. `id` is an affected document."""
         self._effects.setdefault(effect, {}).setdefault(field, id)
 
-    def warn_of_file(self, warning: str) -> None:
-        """Record a warning that does not concern one field."""
+    def add_warning(self, warning: str) -> None:
+        """Record a complete warning."""
         self._general[warning] = None
 
     def warnings(self) -> list[str]:

@@ -19,7 +19,6 @@ class Shape:
         self.fields: dict[str, Shape] = {}  # of the objects
         self.items: Shape | None = None  # of the lists
         self.objects = 0
-        self.is_irregular = False  # too deep or too wide to be described
         self.has_long_integer = False  # beyond EXACT_MAX
         self.has_offset = False  # a datetime that is not in UTC
         self._depth = depth
@@ -34,13 +33,9 @@ class Shape:
             self.has_long_integer |= abs(value) > EXACT_MAX
         elif kind is datetime:
             self.has_offset |= bool(value.utcoffset())
-        elif kind is list or kind is dict:
-            self.is_irregular |= self._depth >= DEPTH_MAX or len(self.fields) > FIELDS_MAX
-            if self.is_irregular:
-                return
-            if kind is dict:
-                self.add_fields(value)
-                return
+        elif kind is dict and not self.is_irregular():
+            self.add_fields(value)
+        elif kind is list and not self.is_irregular():
             self.items = self.items or Shape(self._depth + 1)
             for item in value:
                 self.items.add(item)
@@ -51,6 +46,10 @@ class Shape:
             if name not in self.fields:
                 self.fields[name] = Shape(self._depth + 1)
             self.fields[name].add(value)
+
+    def is_irregular(self) -> bool:
+        """Return whether the values are too deep or too wide to be described."""
+        return self._depth > DEPTH_MAX or len(self.fields) > FIELDS_MAX
 
     def optional_fields(self) -> list[str]:
         """Return the names of the fields that some of the objects lack."""

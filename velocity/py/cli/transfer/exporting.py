@@ -15,17 +15,17 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any
 
 from velocity._core.document import Document
-from velocity.py.api.collection import Collection
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.console import Progress, open_stream
+from velocity.py.cli.common.console import Progress, open_stream, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import to_plain
+from velocity.py.cli.common.json_text import load_fields, to_plain
 from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.formats import FORMATS
 from velocity.py.cli.formats.compressions import compressed
 from velocity.py.cli.formats.extensions import format_of
-from velocity.py.cli.formats.json_values import msgpack
+from velocity.py.cli.formats.msgpack_values import msgpack
+from velocity.py.cli.formats.selection import Selection
 from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.cluster.offline import with_complete_log
@@ -39,9 +39,14 @@ def add_commands(commands: Any) -> None:
         "export",
         run,
         "export collections to a file",
-        ["export -d shop --schemas -o shop.jsonl.gz", "export -d shop users -o users.csv"],
+        [
+            "export -d shop --schemas -o shop.jsonl.gz",
+            "export -d shop users -o users.csv",
+            """export -d shop users --filter '{"age": {"$gte": 18}}' -o adults.parquet""",
+        ],
         "JSON and msgpack files contain export records, which 'velocity import' reads without "
-        "further options. Other formats contain plain documents.",
+        "further options. Other formats contain plain documents. A warning names the fields whose "
+        "values the format cannot hold.",
     )
     add_database(parser)
     parser.add_argument("collection", nargs="*", help="collections to export (all by default)")
@@ -59,6 +64,12 @@ def add_commands(commands: Any) -> None:
         **one_of(FORMATS),
     )
     parser.add_argument(
+        "--filter",
+        metavar="FILTER",
+        default="{}",
+        help="export only the documents that match this MongoDB-style filter (all by default)",
+    )
+    parser.add_argument(
         "--id-field",
         metavar="NAME",
         help=f"write plain documents, with the id in this field (by default {ID} in formats that "
@@ -71,40 +82,41 @@ def add_commands(commands: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     format = options.format or format_of(options.output) or "json"
+    filter = load_fields(options.filter, "the filter")
     with open_database(options, read_only=True) as opened, with_complete_log(opened) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
-        collections = [collection_of(db, name) for name in names]
+        id_field = options.id_field or ID
+        selections = [Selection(collection_of(db, name), filter, id_field) for name in names]
         if options.id_field is None and format in ("json", "msgpack"):
-            _export(collections, options, format == "msgpack")
+            _export(selections, options, format == "msgpack")
             return 0
         if options.schemas:
             raise InputError("--schemas requires the json or msgpack format, without --id-field")
-        if format in SINGLE_COLLECTION and len(collections) != 1:
+        if format in SINGLE_COLLECTION and len(selections) != 1:
             listed = ", ".join(names) or "none"
             raise InputError(f"format {format} requires exactly one collection, got {listed}")
         with _output(options.output) as output, compressed(output, options.output) as file:
-            write(file, format, collections, options.id_field or ID)
+            write(file, format, selections)
+    for name, selection in zip(names, selections):
+        where = f"collection {name!r}: " if len(names) > 1 else ""
+        for warning in selection.warnings():
+            print_notice(f"velocity export: {where}{warning}")
     return 0
 
 
-def _export(collections: list[Collection], options: argparse.Namespace, binary: bool) -> None:
+def _export(selections: list[Selection], options: argparse.Namespace, binary: bool) -> None:
     pack = msgpack().packb if binary else _line
-    progress = Progress("export", sum(map(len, collections)))
+    progress = Progress("export", sum(map(len, selections)))
     count = 0
     with _output(options.output) as output, compressed(output, options.output) as file:
-        for collection in collections if options.schemas else ():
-            file.write(pack(schema_line(collection, binary)))
-        for document in _exported(collections, binary):
-            file.write(pack(document))
-            count += 1
-            progress.show(count)
+        for selection in selections if options.schemas else ():
+            file.write(pack(schema_line(selection.collection, binary)))
+        for selection in selections:
+            for document in selection.documents():
+                file.write(pack(_to_line(selection.collection.name, document, binary)))
+                count += 1
+                progress.show(count)
     progress.end(count)
-
-
-def _exported(collections: list[Collection], binary: bool) -> Iterator[dict[str, Any]]:
-    for collection in collections:
-        for document in collection.scan():
-            yield _to_line(collection.name, document, binary)
 
 
 def _to_line(collection: str, document: Document, binary: bool) -> dict[str, Any]:

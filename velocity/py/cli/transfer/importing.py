@@ -47,9 +47,10 @@ from velocity.py.cli.common.options import (
     data_dir,
 )
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
-from velocity.py.cli.formats import FORMATS, ReadOptions, Source, read
+from velocity.py.cli.formats import FORMATS, ReadOptions, Source, read, read_folder
 from velocity.py.cli.formats.cells import DATE_ORDERS, Choices
 from velocity.py.cli.formats.nested_lists import lists_in
+from velocity.py.cli.formats.parquet_folders import parts_of
 from velocity.py.cli.transfer.generated_ids import IdGenerator, seed_directory
 from velocity.py.cli.transfer.lookalikes import Normalizer
 from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_line
@@ -166,8 +167,12 @@ def run(options: argparse.Namespace) -> int:
         options.format, options.encoding, options.separator, options.header, options.table, choices
     )
     with ExitStack() as opened:
-        file = cast(io.BufferedReader, opened.enter_context(open_stream(options.file, "rb")))
-        source = read(file, options.file, read_options, opened)
+        parts = (
+            parts_of(options.file) if options.file != "-" and os.path.isdir(options.file) else []
+        )
+        path = parts[0].path if parts else options.file  # identifies the input for --auto-id
+        file = cast(io.BufferedReader, opened.enter_context(open_stream(path, "rb")))
+        source = read_folder(parts) if parts else read(file, path, read_options, opened)
         if options.dry_run:
             target = opened.enter_context(_open_target(options))
             return importer.run(

@@ -1,0 +1,30 @@
+"""Collects what a reader reports about the values that it changes."""
+
+from __future__ import annotations
+
+NOTES_MAX = 50
+
+
+class Notes:
+    """Appends one note per subject to a list. The subject of a note is its text by default."""
+
+    def __init__(self, lines: list[str]) -> None:
+        self._lines = lines
+        self._subjects: set[object] = set()
+
+    def add(self, text: str, subject: object = None) -> None:
+        subject = subject or text
+        if subject not in self._subjects and len(self._subjects) <= NOTES_MAX:
+            self._subjects.add(subject)
+            is_last = len(self._subjects) > NOTES_MAX
+            self._lines.append("further notes about values are not shown" if is_last else text)
+
+    def rounded(self, literal: str) -> None:
+        self.add(
+            f"numbers with more digits than a float can hold, such as {literal:.80}, are rounded. "
+            "To keep all digits, put them in quotes",
+            "rounded",
+        )
+
+    def nanoseconds(self) -> None:
+        self.add("datetimes with nanoseconds are truncated to microseconds")
