@@ -25,6 +25,10 @@ feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
 zstandard = pytest.importorskip("zstandard")
 UTC = dt.timezone.utc
+# test_import_guesses.py tests these notes.
+DIALECT = (
+    "the delimiter is|the encoding is|spaces after|is read as a number with|dates are converted"
+)
 
 
 @pytest.fixture
@@ -50,7 +54,7 @@ def rows(tmp_path, load):
         notes = [
             note
             for note in err.splitlines()
-            if not re.search("existing documents replaced|is imported as strings", note)
+            if not re.search(f"existing documents replaced|is imported as strings|{DIALECT}", note)
         ]
         assert (code, notes) == (0, [f"velocity import: {message}"] if message else [])
         with velocity.open(tmp_path / "data") as db:

@@ -27,6 +27,18 @@ def encode(number: int) -> str:
     return "".join([_PAIRS[number >> shift & 0x3FF] for shift in range(120, -1, -10)])
 
 
+def encode_ascending(numbers: list[int]) -> list[str]:
+    """Encode sorted numbers. It is faster than `encode` if they share their first 16 characters."""
+    if len(numbers) < 2 or numbers[0] >> 50 != numbers[-1] >> 50:
+        return list(map(encode, numbers))
+    start, pairs = encode(numbers[0])[:16], _PAIRS
+    return [
+        f"{start}{pairs[low >> 40]}{pairs[low >> 30 & 0x3FF]}{pairs[low >> 20 & 0x3FF]}"
+        f"{pairs[low >> 10 & 0x3FF]}{pairs[low & 0x3FF]}"
+        for low in map(((1 << 50) - 1).__and__, numbers)
+    ]
+
+
 def _random_bits(count: int) -> int:
     return int.from_bytes(os.urandom(_RANDOM_BITS // 8), "big") >> _RANDOM_BITS - count
 

@@ -13,7 +13,6 @@ from velocity.py.cli.common.json_text import Wrappers
 from velocity.py.cli.formats import (
     bson_files,
     columnar,
-    delimited,
     excel,
     json_values,
     msgpack_values,
@@ -21,11 +20,13 @@ from velocity.py.cli.formats import (
     sqlite,
     yaml_files,
 )
-from velocity.py.cli.formats.cells import Choices
 from velocity.py.cli.formats.compressions import decompressed
+from velocity.py.cli.formats.delimited import Delimited
+from velocity.py.cli.formats.dialect import export_separator, separates
 from velocity.py.cli.formats.extended_json import extended_wrappers
 from velocity.py.cli.formats.extensions import format_of
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.options import ReadOptions, unused_options
 from velocity.py.cli.formats.streams import (
     START,
     Text,
@@ -35,6 +36,7 @@ from velocity.py.cli.formats.streams import (
     strip_code_fence,
     temporary_copy,
 )
+from velocity.py.cli.formats.tokenizer import bounded_lines
 from velocity.py.cli.formats.unsupported import reject_unsupported
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
@@ -48,17 +50,6 @@ _MAGIC = {
 _ZIP = b"PK\x03\x04"
 _CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even without rows
 _NAMED = ("yaml", "csv", "tsv", "bson")  # the extension is more reliable than the first bytes
-
-
-class ReadOptions(NamedTuple):
-    """How to read a file. None means that the value is detected."""
-
-    format: str | None = None
-    encoding: str | None = None
-    separator: str | None = None
-    header: list[str] | None = None
-    table: str | None = None
-    choices: Choices = Choices()
 
 
 class Source(NamedTuple):
@@ -82,13 +73,15 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     format = options.format or _format(start, path)
     if format in _CONTAINERS and not start:
         raise InputError(f"the {format} file is empty")
-    if format == "json" and not options.format and options.separator:  # only tables have one
+    if format == "json" and not options.format and _implies_table(start, options):
         format = "csv"
+    lines = unused_options(format, options)
     if format in ("csv", "tsv"):
-        if format == "tsv" and options.separator is None and (options.format or b"\t" in start):
-            options = options._replace(separator="\t")
-        return _delimited(seekable(content, opened), start, options)
-    lines: list[str] = []
+        if content is not file:
+            content = buffered(bounded_lines(chunks_of(content)))
+        separator = options.separator or ("\t" if options.format == "tsv" else None)
+        options = options._replace(format=format, separator=separator)
+        return Source(Delimited(seekable(content, opened), start, options, lines), notes=lines)
     notes = Notes(lines)
     if format in ("json", "msgpack"):
         if format == "json":
@@ -107,7 +100,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
             path = temporary_copy(content, opened).name
         values = sqlite.rows(path, options.table)
     elif format == "xlsx":
-        values = excel.rows(seekable(content, opened), options.table, options.header, lines)
+        values = excel.rows(seekable(content, opened), options, lines)
     else:
         if path != "-":
             parquet_folders.note_partition(path, notes)
@@ -115,9 +108,9 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
 
 
-def read_folder(parts: list[parquet_folders.Part]) -> Source:
+def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
     """Read the Parquet files of a directory."""
-    lines: list[str] = []
+    lines = unused_options("parquet", options)
     return Source(_until_damage(parquet_folders.rows(parts, Notes(lines))), "row", {}, lines)
 
 
@@ -131,15 +124,12 @@ def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]
         yield number + 1, error
 
 
-def _delimited(stream: io.BufferedReader, start: bytes, options: ReadOptions) -> Source:
-    begin = stream.tell()
-
-    def text() -> Text:
-        stream.seek(begin)
-        return Text(stream, start, options.encoding)
-
-    table = delimited.Delimited(text, options.separator, options.header, options.choices)
-    return Source(table.values(), wrappers={}, notes=table.notes)
+def _implies_table(start: bytes, options: ReadOptions) -> bool:
+    """Return whether a file of no recognizable format is delimited text."""
+    if options.separator or export_separator(start, options):
+        return True
+    is_json = start.lstrip(b"\xef\xbb\xbf \t\r\n").startswith((b"{", b"["))
+    return not is_json and bool(options.header or options.header_row or options.quote is not None)
 
 
 def _format(start: bytes, path: str) -> str:
@@ -166,6 +156,6 @@ def _format(start: bytes, path: str) -> str:
     text = text.lstrip("\ufeff \t\r\n").replace("\r", "\n")
     if text.startswith("---") or text.startswith("- "):
         return "yaml"
-    if text[:1] not in ("", "{", "[") and delimited.separates(text):
+    if text[:1] not in ("", "{", "[") and separates(text):
         return "csv"
     return "json"

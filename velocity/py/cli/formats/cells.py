@@ -1,45 +1,57 @@
-"""Infers column types. A column holds numbers, booleans or dates only if all of its cells do.
-
-A number such as 1.234 and a date such as 03/04/2024 mean different things in different countries.
-If the rest of the file does not resolve the ambiguity, the user must pass an option.
-"""
+"""Classifies and converts the text of a single cell."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from datetime import date, timedelta
+from datetime import date, datetime
+from decimal import Decimal
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import is_out_of_float_range, parse_time
+from velocity.py.cli.common.json_text import dump_json, is_out_of_float_range, load_json, parse_time
 
 DATE_ORDERS = ("dmy", "mdy")
+TYPES = ("string", "int", "float", "bool", "date", "datetime", "json", "auto")
 
+NUMBERS = {"integer", "long", "point3", "comma3", "point", "comma", "power", "special"}
+DATES = {"day2", "dotted", "slashed", "month"}
+
+_VALUE_MAX = 400  # characters of a number or date
+_DIGITS_EXACT = 15  # a float preserves any number with this many digits
 _SPACES = "\u00a0\u202f"  # thousands separators of spreadsheets
 _WIDE = str.maketrans("\u2212－．，０１２３４５６７８９", "--.,0123456789")  # non-ASCII forms
+_TO_PYTHON = {
+    ".": str.maketrans("", "", f",{_SPACES}"),
+    ",": str.maketrans(",", ".", f".{_SPACES}"),
+}
 _MONTHS = (
     "january february march april may june july august september october november december".split()
 )
 _CLOCK = r"(?:[T ]\d{1,2}:\d\d(?::\d\d(?:[.,]\d+)?)?(?:[ ]?[AaPp][Mm])?)?"
+_WHOLE = r"(?:0|[1-9]\d*)"
+_GROUP = r"[1-9]\d{0,2}"
+_OCTET = r"(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)"
+_SPECIAL = r"(?:[Nn]a[Nn]|NAN|[Ii]nf(?:inity)?|INF(?:INITY)?)"
 
 # The kind of a cell is the name of the group that matches it. Kinds with a digit in their name are
-# ambiguous. A number with a leading zero, a plus sign or too many digits is text. The kinds `power`
-# and `special` count as numbers only in a column that also has other numbers.
+# ambiguous. An IP address is text, and so is a number with a leading zero or a plus sign.
 _KIND = re.compile(
     rf"""
-      (?P<integer>0|-?[1-9]\d{{0,18}})
-    | (?P<point3>-?[1-9]\d{{0,2}}\.\d{{3}})
-    | (?P<comma3>-?[1-9]\d{{0,2}},\d{{3}})
-    | (?P<point>-?(?:\d*\.\d+(?:[eE][-+]?\d+)?|[1-9]\d{{0,2}}(?:[,{_SPACES}]\d{{3}})+\.\d+
-                |[1-9]\d{{0,2}}(?:,\d{{3}}){{2,}}))
-    | (?P<comma>-?(?:\d*,\d+(?:[eE][-+]?\d+)?|[1-9]\d{{0,2}}(?:[.{_SPACES}]\d{{3}})+,\d+
-                |[1-9]\d{{0,2}}(?:\.\d{{3}}){{2,}}))
-    | (?P<spaced>-?[1-9]\d{{0,2}}(?:[{_SPACES}]\d{{3}})+)
-    | (?P<power>-?\d+[eE][-+]\d+)
-    | (?P<special>-?(?:[Nn]a[Nn]|NAN|[Ii]nf(?:inity)?|INF(?:INITY)?))
+      (?P<integer>0|-?[1-9]\d*|-?{_GROUP}(?:[{_SPACES}]\d{{3}})+)
+    | (?P<text>{_OCTET}(?:\.{_OCTET}){{3}})
+    | (?P<point3>-?{_GROUP}\.\d{{3}})
+    | (?P<comma3>-?{_GROUP},\d{{3}})
+    | (?P<point>-?(?:{_WHOLE}?\.\d+(?:[eE][-+]?\d{{1,4}})?|{_GROUP}(?:[,{_SPACES}]\d{{3}})+\.\d+
+                |{_GROUP}(?:,\d{{3}}){{2,}}))
+    | (?P<comma>-?(?:{_WHOLE}?,\d+(?:[eE][-+]?\d{{1,4}})?|{_GROUP}(?:[.{_SPACES}]\d{{3}})+,\d+
+                |{_GROUP}(?:\.\d{{3}}){{2,}}))
+    | (?P<power>-?{_WHOLE}[eE][-+]\d{{1,4}})
+    | (?P<special>-?{_SPECIAL})
     | (?P<boolean>[Tt]rue|TRUE|[Ff]alse|FALSE)
-    | (?P<time>\d{{4}}-\d\d-\d\d[Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d+)?)?(?:[Zz]|[-+]\d\d:?(?:\d\d)?))
+    | (?P<time>\d{{4}}-\d\d-\d\d[Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d{{1,6}}0*)?)?
+                (?:[Zz]|[-+]\d\d(?::?[0-5]\d){{0,2}}))
     | (?P<day2>\d{{1,2}}(?:/\d{{1,2}}/|-\d{{1,2}}-)\d{{4}}{_CLOCK})
     | (?P<short>\d{{1,2}}(?:/\d{{1,2}}/|-\d{{1,2}}-|\.\d{{1,2}}\.)\d\d{_CLOCK})
     | (?P<dotted>\d{{1,2}}\.\d{{1,2}}\.\d{{4}}{_CLOCK})
@@ -49,280 +61,200 @@ _KIND = re.compile(
     """,
     re.VERBOSE | re.ASCII,
 )
-_EXACT_MAX = 1 << 53  # floats represent integers exactly up to this value
-_NUMBERS = {"integer", "point3", "comma3", "point", "comma", "spaced", "power", "special"}
-_DATES = {"day2", "dotted", "slashed", "month"}
-_WORD = re.compile(r"[^\s\d,'\"]{1,8}")  # a possible null marker, such as n/a
-_DATE_NAME = re.compile(
-    r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
+_ANY_NUMBER = {  # what a column of the type int or float accepts, by decimal mark
+    mark: re.compile(
+        rf"[-+]?(?:(?:{_GROUP}(?:[{group} {_SPACES}]\d{{3}})+|\d*)(?:[{mark}]\d*)?"
+        rf"(?:[eE][-+]?\d{{1,4}})?|{_SPECIAL})",
+        re.ASCII,
+    )
+    for mark, group in (".,", ",.")
+}
+_BOOLEANS = {
+    **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
+    **dict.fromkeys(("false", "f", "no", "n", "0"), False),
+}
+_DAY = re.compile(rf"(\d{{1,4}})[./-](\d{{1,2}})[./-](\d{{1,4}})({_CLOCK})", re.ASCII)
+_NAMED = re.compile(
+    rf"(?:(\d\d?)\.?[ -])?([A-Za-z]{{3,9}})\.?,?[ -](?:(\d\d?),?[ ])?(\d{{4}})({_CLOCK})", re.ASCII
 )
-_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")  # dueDate has two words
-_SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet date, 1927 or later
-_ROUNDED = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number, rounded for display
-_DAY = re.compile(r"(\d+)[./-](\d+)[./-](\d+)(.*)", re.ASCII | re.DOTALL)
-_NAMED = re.compile(r"(?:(\d+)\.?[ -])?([A-Za-z]+)\.?,?[ -](?:(\d+),?[ ])?(\d{4})(.*)", re.DOTALL)
 # Spreadsheets may skip leading white space, and some accept full-width operators. A sign followed
 # only by digits and their punctuation, as in a phone number, cannot call or refer to anything.
 _FORMULA = re.compile(r"'*(?:[\t\r\n]|[\s\0]*(?:[=@＝＠]|[-+－＋](?![\d ().-]*$)))")
 
-Convert = Callable[[str], Any]
+Convert = Callable[[str], Any]  # raises ValueError
 
 
-class Choices(NamedTuple):
-    """The user's options for a file. None means that the value is detected."""
+class Shape(NamedTuple):
+    """The kind of a cell and its notation."""
 
-    decimal: str | None = None
-    dates: str | None = None
-    nulls: frozenset[str] = frozenset()  # cells that are treated as empty
+    kind: str
+    decimals: int = 0  # digits after the decimal mark, if there is no exponent
+    padded: bool = False  # the last of them is a zero
+    grouped: bool = False  # it has thousands separators
+    accounting: bool = False  # a negative number such as (3.25)
+    order: str = ""  # the only order of day and month that gives a valid date
 
+    def pattern(self) -> str:
+        """Return a pattern for common cells of this shape, or "". Every match is a valid value.
 
-def guarded(text: str) -> str:
-    """Prefix a CSV cell with an apostrophe if a spreadsheet would evaluate it as a formula."""
-    return f"'{text}" if _FORMULA.match(text) else text
-
-
-def unguarded(text: str) -> str:
-    return text[1:] if text[:1] == "'" and _FORMULA.match(text) else text
-
-
-class Column:
-    """Infers the type of a column from its cells, one at a time."""
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-        self.kinds: dict[str, tuple[int, str]] = {}  # the first line and cell of each kind
-        self._texts = self._values = 0  # the number of text cells, and of other cells
-        self._negatives = 0  # the number of negatives in accounting notation
-        self._negative = 0, ""  # the first of them
-        self.blank = 0  # the first line whose cell contains only spaces
-        self.first_over_12 = self.second_over_12 = False
-
-    def add(self, line: int, cell: str) -> None:
-        kind, text = "text", _ascii(cell)
-        if not text:
-            if cell and not self.blank:
-                self.blank = line
-            return
-        if found := _KIND.fullmatch(text):
-            kind = _checked(str(found.lastgroup), text)
-        elif text[-1] in "-)" and (found := _KIND.fullmatch(_minus_first(text))):
-            kind = _checked(str(found.lastgroup), _minus_first(text))
-            self._negative = self._negative if self._negatives else (line, text)
-            self._negatives += 1
-        if kind == "text":
-            self._texts += 1
-        else:
-            self._values += 1
-        if kind not in self.kinds:
-            self.kinds[kind] = line, text
-        if kind == "day2":
-            first, second, *_ = _parts(text)
-            self.first_over_12 |= first > 12
-            self.second_over_12 |= second > 12
-
-    def numeric(self) -> bool:
-        kinds = self.kinds.keys()
-        alone = kinds <= {"power", "special"} or self._values == self._negatives
-        return kinds <= _NUMBERS and not alone
-
-    def note(self, converted: bool) -> str:
-        """Return a note if the column's type may not be the intended one, otherwise "".
-
-        That applies to a string column in which at least half of the cells have another type, and
-        to numbers that may have been rounded or may represent dates.
+        It has the same meaning for Python and for RE2, which pyarrow uses.
         """
-        if not converted and "short" in self.kinds and self._texts <= self._values:
-            line, cell = self.kinds["short"]
-            return (
-                f"column {self.name!r} is imported as strings because {cell!r} in line {line} has "
-                "a two-digit year. If it is a date, save it with a four-digit year"
-            )
-        if not converted and 0 < self._texts <= self._values:
-            line, cell = self.kinds["text"]
-            note = f"column {self.name!r} is imported as strings because line {line} has {cell!r}"
-            if _WORD.fullmatch(cell):
-                return f"{note}. Use --null {cell} to import such cells as null"
-            return note
-        if converted and self._negatives:
-            line, cell = self._negative
-            return f"column {self.name!r}: {cell!r} in line {line} is read as a negative number"
-        if not (converted and self.numeric()):
+        if self.grouped or self.accounting:
             return ""
-        line, cell = next(iter(self.kinds.values()))
-        if _ROUNDED.fullmatch(cell):
-            return (
-                f"column {self.name!r}: {cell} in line {line} appears to have been rounded by a "
-                "spreadsheet. To keep all digits, save the column as text or with number format 0"
-            )
-        found = _SERIAL.fullmatch(cell)
-        if found and _DATE_NAME.search(_HUMP.sub(" ", self.name)):
-            day = date(1899, 12, 30) + timedelta(int(found[1]))
-            return (
-                f"column {self.name!r} is imported as numbers. If they are spreadsheet dates "
-                f"({cell} in line {line} would be {day}), save the column with a date format"
-            )
-        return ""
-
-    def text_cells_note(self, unit: str) -> str:
-        """Return a note if all text cells of a sheet's column look like other types, else ""."""
-        if not self.kinds or self._texts or "short" in self.kinds:
-            return ""
-        line, cell = next(iter(self.kinds.values()))
-        return (
-            f"column {self.name!r} is imported as strings because the sheet stores values such as "
-            f"{cell!r} ({unit} {line}) as text. To convert them, save the sheet as CSV"
-        )
-
-    def convert(self, decimal: str | None, dates: str | None) -> Convert | None:
-        """Return the converter for the cells, or None for text. Raises InputError if ambiguous."""
-        kinds = self.kinds.keys()
-        if self.numeric():
-            return self._number(decimal)
-        if kinds == {"boolean"}:
-            return lambda cell: cell.strip().lower() == "true"
-        if kinds == {"time"}:
-            return lambda cell: parse_time(cell.strip())
-        if kinds and kinds <= _DATES:
-            return self._date(dates)
-        return None
-
-    def _number(self, decimal: str | None) -> Convert | None:
-        kinds = self.kinds.keys()
-        if kinds <= {"integer", "spaced"}:
-            return _integer
-        comma, point = "comma" in kinds, "point" in kinds
-        if comma and point:
-            return None
-        mark = decimal or ("," if comma else "." if point else None)
-        three = self.kinds.get("point3") or self.kinds.get("comma3")
-        if mark is None and three:
-            line, cell = three
-            raise InputError(
-                f"line {line}: {cell} in column {self.name!r} is ambiguous: it may have a decimal "
-                "mark or a thousands separator. Specify the decimal mark with --decimal ',' or "
-                "--decimal '.'"
-            )
-        if (mark == "," and point) or (mark == "." and comma):
-            return None
-        if kinds <= {"integer", "spaced", "comma3" if mark == "." else "point3"}:
-            return _integer
-        return lambda cell: _exact(cell, mark or ".")
-
-    def _date(self, dates: str | None) -> Convert | None:
-        if "day2" not in self.kinds:
-            return lambda cell: _iso(cell, True)
-        if self.first_over_12 and self.second_over_12:
-            return None
-        if not (self.first_over_12 or self.second_over_12) and dates is None:
-            line, cell = self.kinds["day2"]
-            raise InputError(
-                f"line {line}: {cell} in column {self.name!r} is ambiguous: it may start with the "
-                "day or the month. Use --dates dmy or --dates mdy"
-            )
-        day_first = self.first_over_12 or (not self.second_over_12 and dates == "dmy")
-        return lambda cell: _iso(cell, day_first)
+        if 0 < self.decimals < _DIGITS_EXACT:
+            mark = "[.]" if self.kind.startswith("point") else ","
+            more = _DIGITS_EXACT - self.decimals - 1
+            whole = "[1-9][0-9]{0,2}" if "3" in self.kind else f"(?:0|[1-9][0-9]{{0,{more}}})"
+            return f"-?{whole}{mark}[0-9]{{{self.decimals - 1}}}{'0' if self.padded else '[1-9]'}"
+        return _COMMON.get(self.kind, "")
 
 
-def decimal_mark(columns: list[Column], choices: Choices, separator: str) -> str | None:
-    """Return the decimal mark that the user chose or that the numbers imply, or None.
-
-    Spreadsheets write a decimal point when the delimiter is a comma.
-    """
-    if choices.decimal:
-        return choices.decimal
-    kinds = {kind for column in columns if column.numeric() for kind in column.kinds}
-    if ("comma" in kinds) != ("point" in kinds):
-        return "," if "comma" in kinds else "."
-    return "." if separator == "," and "comma" not in kinds else None
+_COMMON = {
+    "integer": "0|-?[1-9][0-9]{0,14}",
+    "long": "-?[1-9][0-9]{15,17}",
+    "boolean": "true|false|True|False|TRUE|FALSE",
+    "time": "[12][0-9]{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])[T ](?:[01][0-9]|2[0-3])"
+    ":[0-5][0-9]:[0-5][0-9](?:[.][0-9]{1,6})?(?:Z|[-+][01][0-9]:[0-5][0-9])",
+}
+TEXT = Shape("text")
 
 
-def _checked(kind: str, text: str) -> str:
-    """Return `kind`, or "text" if the cell is not a valid value of that kind."""
+def shape_of(cell: str) -> Shape:
+    """Classify a stripped cell. It is TEXT unless it can be converted without loss."""
+    return TEXT if len(cell) > _VALUE_MAX else _shape_of(cell)
+
+
+@lru_cache(maxsize=4096)
+def _shape_of(cell: str) -> Shape:
+    text = _standard(cell)
+    found = _KIND.fullmatch(text)
+    kind = str(found.lastgroup) if found else "text"
+    accounting = cell[-1] in "-)"
     try:
-        if kind == "integer" and len(text) > 18 and not -(1 << 63) <= int(text) < 1 << 63:
-            return "text"
-        mark = {"point": ".", "comma": ","}.get(kind)
-        if mark and is_out_of_float_range(text, _float(text, mark)):
-            return "text"
+        if kind in NUMBERS:
+            return _number_shape(kind, text, accounting)
         if kind == "time":
-            parse_time(text)
-        if kind in ("day2", "short"):
-            first, second, year, clock = _parts(text)
-            date(year if kind == "day2" else 2000, min(first, second), max(first, second))
-            _clock(clock)
-        if kind in _DATES - {"day2"}:
-            _iso(text, True)
+            parse_time(cell)
+        if kind in ("day2", "dotted", "short"):
+            return Shape(kind, order=_order(cell))
+        if kind in DATES:
+            to_date(cell, None)
     except ValueError:
-        return "text"
-    return kind
+        return TEXT
+    return Shape(kind)
 
 
-def _ascii(cell: str) -> str:
-    """Strip a cell, and convert its digits and signs to ASCII."""
-    text = cell.strip()
-    return text if text.isascii() else text.translate(_WIDE)
+def _number_shape(kind: str, text: str, accounting: bool) -> Shape:
+    mark = "," if kind.startswith("comma") else "."
+    digits = text.translate(_TO_PYTHON[mark])
+    _, _, fraction = digits.partition(".")
+    if digits.lstrip("-").isdigit():
+        _checked_integer(int(digits))
+        kind = "long" if kind == "integer" and len(digits.lstrip("-")) > _DIGITS_EXACT else kind
+    elif kind != "special" and not _is_exact(digits):
+        return TEXT
+    decimals = len(fraction) if fraction.isdigit() else 0
+    padded = decimals > 0 and fraction[-1] == "0"
+    return Shape(kind, decimals, padded, len(digits) < len(text), accounting)
 
 
-def _minus_first(text: str) -> str:
-    """Convert (3.25) and 3.25- to -3.25. 2019- is unchanged: it may be an open range of years."""
+def _is_exact(digits: str) -> bool:
+    """Return whether the nearest float gives these digits when it is printed with as many."""
+    number = float(digits)
+    if repr(number) == digits:
+        return True
+    written = Decimal(digits)
+    printed = f"{number:.{len(written.as_tuple().digits) - 1}e}"
+    return written in (Decimal(repr(number)), Decimal(printed))
+
+
+def _checked_integer(number: int) -> int:
+    if not -(1 << 63) <= number < 1 << 63:
+        raise ValueError("not a 64-bit integer")
+    return number
+
+
+def _standard(cell: str) -> str:
+    """Convert digits and signs to ASCII, and (3.25) and 3.25- to -3.25.
+
+    2019- is unchanged: it may be an open range of years.
+    """
+    text = cell if cell.isascii() else cell.translate(_WIDE)
     if text[:1] == "(" and text[-1:] == ")":
         return f"-{text[1:-1]}"
     return f"-{text[:-1]}" if text[-1:] == "-" and ("." in text or "," in text) else text
 
 
-def _parts(text: str) -> tuple[int, int, int, str]:
-    """Return the three numbers of a date, and the text that follows them."""
-    found = _DAY.fullmatch(text)
-    assert found is not None
-    first, second, third, clock = found.groups()
-    return int(first), int(second), int(third), clock
+def _digits(cell: str, mark: str) -> str:
+    """Return a number in Python's notation."""
+    text = _standard(cell)
+    if len(text) > _VALUE_MAX or not _ANY_NUMBER[mark].fullmatch(text):
+        raise ValueError("not a number")
+    return text.replace(" ", "").translate(_TO_PYTHON[mark])
 
 
-def _integer(cell: str) -> int:
-    try:
-        return int(cell)
-    except ValueError:  # another notation for the sign, or thousands separators
-        return int(re.sub(f"[{_SPACES},.]", "", _minus_first(_ascii(cell))))
+def to_int(cell: str, mark: str) -> int:
+    whole, _, fraction = _digits(cell, mark).partition(".")
+    if fraction.strip("0"):
+        raise ValueError("not an integer")
+    return _checked_integer(int(whole))
 
 
-def _float(cell: str, mark: str) -> float:
-    if mark == ",":
-        return float(re.sub(f"[{_SPACES}.]", "", _minus_first(_ascii(cell))).replace(",", "."))
-    try:
-        return float(cell)
-    except ValueError:
-        return float(re.sub(f"[{_SPACES},]", "", _minus_first(_ascii(cell))))
-
-
-def _exact(cell: str, mark: str) -> int | float:
+def to_float(cell: str, mark: str) -> int | float:
     """Convert to float, or to int if the cell is an integer that a float would round."""
-    near = _float(cell, mark)
-    if abs(near) < _EXACT_MAX or not near.is_integer():
-        return near
-    digits = re.sub(f"[{_SPACES}{',.'.replace(mark, '')}]", "", _minus_first(_ascii(cell)))
-    found = _KIND.fullmatch(digits)
-    is_integer = found and found.lastgroup == "integer" and _checked("integer", digits) == "integer"
-    return int(digits) if is_integer and int(digits) != near else near
+    digits = _digits(cell, mark)
+    number = float(digits)
+    if is_out_of_float_range(digits, number):
+        raise ValueError("out of range")
+    if 1 << 53 <= abs(number) <= 1 << 63 and digits.lstrip("+-").isdigit():
+        return number if int(digits) == number else _checked_integer(int(digits))
+    return number
 
 
-def _iso(cell: str, day_first: bool) -> str:
-    """Format a date as 2024-03-04, followed by its time of day, if any. Raises ValueError."""
-    text = cell.strip()
-    if named := _NAMED.fullmatch(text):
-        before, name, after, last, clock = named.groups()
-        year, day = int(last), int(before or after)
+def _to_bool(cell: str) -> bool:
+    if cell.lower() not in _BOOLEANS:
+        raise ValueError("not a boolean")
+    return _BOOLEANS[cell.lower()]
+
+
+def _from_json(cell: str) -> Any:
+    try:
+        return load_json(cell)
+    except InputError as error:
+        raise ValueError(error) from None
+
+
+def _order(cell: str) -> str:
+    """Return the only order in which a date is valid, or "" if both are."""
+    found = _DAY.fullmatch(cell)
+    if found is None:
+        raise ValueError("not a date")
+    first, second, year = map(int, found.groups()[:3])
+    date(year if len(found[3]) == 4 else 2000, min(first, second), max(first, second))
+    _clock(found[4])
+    return "dmy" if first > 12 else "mdy" if second > 12 else ""
+
+
+def to_date(cell: str, order: str | None) -> str:
+    """Format a date as 2024-03-04, followed by its time of day, if any."""
+    if (named := _NAMED.fullmatch(cell)) and bool(named[1]) != bool(named[3]):
+        before, name, after, year, clock = named.groups()
         month = 1 + next((n for n, full in enumerate(_MONTHS) if full.startswith(name.lower())), 12)
-    else:
-        day, month, year, clock = _parts(text)
-        if day > 31:  # 2024/03/04
-            year, day = day, year
-        elif not day_first:
-            month, day = day, month
-    return f"{date(year, month, day)}{_clock(clock)}"
+        return f"{date(int(year), month, int(before or after))}{_clock(clock)}"
+    found = _DAY.fullmatch(cell)
+    if found is None or 4 not in (len(found[1]), len(found[3])):
+        raise ValueError("not a date with a four-digit year")
+    first, second, third = map(int, found.groups()[:3])
+    if len(found[1]) == 4:
+        return f"{date(first, second, third)}{_clock(found[4])}"
+    if order is None:
+        raise ValueError("the order of day and month is unknown")
+    day = date(third, second, first) if order == "dmy" else date(third, first, second)
+    return f"{day}{_clock(found[4])}"
 
 
 def _clock(text: str) -> str:
-    """Format a time of day on the 24-hour clock, with a two-digit hour. Raises ValueError."""
+    """Format a time of day on the 24-hour clock, with a two-digit hour."""
     if not text:
         return ""
     hour, rest = text[1:].split(":", 1)
@@ -335,3 +267,50 @@ def _clock(text: str) -> str:
     if number > 23:
         raise ValueError(f"hour must be between 0 and 23, got {number}")
     return f"{text[0]}{number:02}:{rest}"
+
+
+def converter(type: str, mark: str = ".", order: str | None = None) -> Convert:
+    """Return the function that converts a stripped cell to one of TYPES, except the strings."""
+    converters: dict[str, Convert] = {
+        "int": lambda cell: to_int(cell, mark),
+        "float": lambda cell: to_float(cell, mark),
+        "bool": _to_bool,
+        "date": lambda cell: to_date(cell, order),
+        "datetime": parse_time,
+        "json": _from_json,
+    }
+    return converters[type]
+
+
+def mismatch(name: str, type: str, cell: str) -> InputError:
+    """Return the error for a cell that does not have the type of its column."""
+    expected = {
+        "int": "a 64-bit integer",
+        "float": "a number with the decimal mark of --decimal",
+        "bool": "a boolean",
+        "date": "a date with a four-digit year, in the order of --dates",
+        "datetime": "an ISO 8601 datetime with a UTC offset",
+        "json": "JSON",
+    }
+    return InputError(f"column {name!r} must be {expected[type]}, got {cell!r:.80}")
+
+
+def text_of(value: Any) -> str:
+    """Return a value as the text of a cell."""
+    if value is None or isinstance(value, str):
+        return value or ""
+    if isinstance(value, datetime):
+        return value.isoformat()
+    if isinstance(value, float):
+        short = repr(value)
+        return short if "." in short else short.replace("e", ".0e")  # 1e+300 could be a code
+    return str(value) if type(value) is int else dump_json(value)
+
+
+def guarded(text: str) -> str:
+    """Prefix a CSV cell with an apostrophe if a spreadsheet would evaluate it as a formula."""
+    return f"'{text}" if _FORMULA.match(text) else text
+
+
+def unguarded(text: str) -> str:
+    return text[1:] if text[:1] == "'" and _FORMULA.match(text) else text

@@ -24,6 +24,10 @@ _MAGIC = {
 }
 ENDINGS = tuple(_MAGIC)
 
+# Content beyond EXPANSION_FREE bytes may be at most EXPANSION_MAX times its compressed size.
+EXPANSION_FREE = 1 << 28
+EXPANSION_MAX = 500
+
 _ZSTD_STEP = 1 << 10  # bytes of input, which expand to at most 32 MiB
 _TRUNCATED = "it ends before the end-of-stream marker"
 
@@ -36,10 +40,30 @@ def decompressed(file: io.BufferedReader, path: str) -> io.BufferedReader:
     start = file.peek(START)
     for ending, magics in _MAGIC.items():
         if start.startswith(magics):
-            return buffered(_gzip(file) if ending == "gz" else _streams(file, *_codec(ending)))
+            return buffered(_content(file, ending))
         if _ending(path) == ending and any(magic.startswith(start) for magic in magics):
             raise _corrupt(_TRUNCATED)
     return file
+
+
+def _content(file: io.BufferedReader, ending: str) -> Iterator[bytes]:
+    consumed = produced = 0
+
+    def counted() -> Iterator[bytes]:
+        nonlocal consumed
+        for chunk in chunks_of(file):
+            consumed += len(chunk)
+            yield chunk
+
+    source = buffered(counted())
+    for chunk in _gzip(source) if ending == "gz" else _streams(source, *_codec(ending)):
+        produced += len(chunk)
+        if produced > max(EXPANSION_FREE, EXPANSION_MAX * consumed):
+            raise CorruptInputError(
+                f"a compressed file may expand to at most {EXPANSION_FREE >> 20} MiB or "
+                f"{EXPANSION_MAX} times its size. If you trust this one, decompress it first"
+            )
+        yield chunk
 
 
 def _ending(path: str) -> str:

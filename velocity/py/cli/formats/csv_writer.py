@@ -1,37 +1,105 @@
-"""Writes CSV and TSV files."""
+"""Writes CSV and TSV files, and warns of values that import would read differently."""
 
 from __future__ import annotations
 
 import io
-from collections.abc import Iterable
+from collections.abc import Iterator
 from datetime import datetime
 from typing import IO, Any
 
-from velocity.py.cli.common.json_text import dump_json
-from velocity.py.cli.formats.cells import guarded
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.formats.blocks import block_of
+from velocity.py.cli.formats.cells import guarded, text_of
 from velocity.py.cli.formats.csv_rows import writer
+from velocity.py.cli.formats.inference import Column, decide_all
+from velocity.py.cli.formats.options import ReadOptions
+from velocity.py.cli.formats.selection import Selection, Table
+from velocity.py.cli.formats.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
+from velocity.py.language.id_field import ID
+
+_TYPES = {str: "string", int: "int", float: "float", bool: "bool", datetime: "datetime"}
 
 
-def write(
-    file: IO[bytes], names: list[str], rows: Iterable[tuple[str, dict[str, Any]]], separator: str
-) -> None:
-    """Write CSV or TSV in UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
+def write(file: IO[bytes], selection: Selection, separator: str) -> None:
+    """Write UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
-    lines = writer(text, delimiter=separator)
-    lines.writerow(map(guarded, names))
-    for _, document in rows:
-        lines.writerow([_cell(document.get(name)) for name in names])
+    with selection.table() as table:
+        first, *others = map(guarded, table.columns)
+        # Quotes mark the file as an export, and make a single column independent of the delimiter.
+        text.write(first if first == ID and others else _quoted(first))
+        lines = writer(text, delimiter=separator)
+        if others:
+            text.write(separator)
+            lines.writerow(others)
+        else:
+            text.write("\r\n")
+        columns = [Column(name) for name in table.columns]
+        for rows in _chunks(table, selection):
+            for cells in rows:
+                if others:
+                    lines.writerow(cells)
+                else:
+                    text.write(f"{_quoted(cells[0])}\r\n")
+            block = block_of(range(len(rows)), rows, 0)
+            for column, values in zip(columns, block.columns):
+                column.add_all(block.lines, values)
+        _check_names(table, selection)
+        for column in columns:
+            _check_type(column, table.columns[column.name].kinds, selection)
     text.detach()
 
 
+def _quoted(cell: str) -> str:
+    return '"' + cell.replace('"', '""') + '"'
+
+
+def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
+    """Yield the cells of the rows, in lists of limited size."""
+    rows, total = [], 0
+    for id, document in table.rows():
+        cells = [_cell(document.get(name)) for name in table.columns]
+        if "" in document.values():
+            for name in (name for name, value in document.items() if value == ""):
+                selection.warn(name, id, "empty strings are imported as null")
+        size = sum(map(len, cells)) + 3 * len(cells)
+        if 2 * size > ROW_MAX and size + sum(cell.count('"') for cell in cells) >= ROW_MAX:
+            selection.add_warning(f"import rejects rows of more than {ROW_MAX:,} characters")
+        rows.append(cells)
+        total += size
+        if total > PIECE:
+            yield rows
+            rows, total = [], 0
+    yield rows
+
+
 def _cell(value: Any) -> str:
-    if value is None:
-        return ""
-    if isinstance(value, str):
-        return guarded(value)
-    if isinstance(value, datetime):
-        return value.isoformat()
-    if isinstance(value, float):
-        short = repr(value)
-        return short if "." in short else short.replace("e", ".0e")  # 1e+300 could be a code
-    return dump_json(value)
+    return guarded(value) if isinstance(value, str) else text_of(value)
+
+
+def _check_names(table: Table, selection: Selection) -> None:
+    if "" in table.columns:
+        selection.warn("", None, "a field without a name is imported under a generated name")
+    if len(table.columns) > COLUMNS_MAX:
+        selection.add_warning(f"import rejects files with more than {COLUMNS_MAX:,} columns")
+
+
+def _check_type(column: Column, kinds: set[type], selection: Selection) -> None:
+    """Warn if import would infer another type for a column than its values have."""
+    types = {_TYPES.get(kind, "json") for kind in kinds - {type(None)}}
+    try:
+        (decision,) = decide_all([column], ReadOptions(id_field=selection.id_field), ",", True)
+        read = decision.type
+    except InputError:  # ambiguous dates
+        read = "date"
+    if not types or types == {read} or (column.name == selection.id_field and types == {"string"}):
+        return
+    if len(types) > 1:
+        effect = f"values of different types are all imported as the type {read}"
+    elif types == {"json"}:
+        effect = "lists, objects and bytes are exported as JSON. Import them with --types NAME=json"
+    else:
+        effect = (
+            f"import would infer the type {read}. To keep the type, import with --types "
+            f"NAME={min(types)}"
+        )
+    selection.warn(column.name, None, effect)

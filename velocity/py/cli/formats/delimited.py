@@ -1,236 +1,243 @@
 """Reads CSV and TSV files, including the variants that spreadsheets write.
 
-The file is read twice: first to infer the column types, then to yield the rows.
+The file is read at least twice: first to infer the column types from all rows, then to convert
+them. An ambiguity is therefore found before the first document is returned.
 """
 
 from __future__ import annotations
 
-import csv
 import io
-from collections import Counter
-from collections.abc import Callable, Iterator
+import json
+import os
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
-from typing import Any
+from itertools import repeat
+from typing import Any, NamedTuple
 
+from velocity._core.suggestions import did_you_mean
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.formats.cells import Choices, Column, Convert, decimal_mark, unguarded
-from velocity.py.cli.formats.csv_rows import reader
-from velocity.py.cli.formats.header import (
-    SAMPLE_ROWS,
-    Names,
-    Totals,
-    column_names,
-    filled,
-    header_row,
-    too_many_cells,
-)
+from velocity.py.cli.formats.blocks import Block, Cells
+from velocity.py.cli.formats.cells import converter, mismatch, to_float, unguarded
+from velocity.py.cli.formats.csv_body import Body, Failure
+from velocity.py.cli.formats.dialect import SAMPLE, declared_separator, detect, export_separator
+from velocity.py.cli.formats.header import SAMPLE_ROWS, Row, are_totals, find_header, totals_columns
+from velocity.py.cli.formats.inference import Column, Decision, decide_all, usual_mark
+from velocity.py.cli.formats.options import ALL_COLUMNS, ReadOptions
 from velocity.py.cli.formats.streams import Text
+from velocity.py.cli.formats.tokenizer import PIECE, Tokenizer
 
-CELL_MAX = 1 << 24  # characters
+COLUMN_NOTES_MAX = 50
 
-_SAMPLE = 1 << 16  # characters from which the delimiter is detected
-_SEPARATORS = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "a vertical bar"}
+_FIELD_SIZE = 12  # bytes that a stored field takes in addition to its name and text
+_UNGUARDED = (
+    "the apostrophe in cells such as '=A1, which protects them in a spreadsheet, is removed. Use "
+    "--no-guess to keep it"
+)
 
-Row = tuple[int, list[str]]  # the row's first line, and its cells
-Read = tuple[int, list[str] | InputError]  # a Row, or the error for an invalid one
+
+class Run(NamedTuple):
+    """Consecutive valid rows, both as documents and as columns."""
+
+    lines: Sequence[int]
+    documents: list[dict[str, Any]]
+    columns: dict[str, list[Any]]
+    size: int  # a rough estimate of the documents' size in bytes
 
 
 class Delimited:
     """The rows of a file as documents."""
 
     def __init__(
-        self,
-        text: Callable[[], Text],
-        separator: str | None,
-        header: list[str] | None,
-        choices: Choices,
+        self, file: io.BufferedReader, start: bytes, options: ReadOptions, notes: list[str]
     ) -> None:
-        """`text` returns the file from its beginning on each call."""
-        csv.field_size_limit(CELL_MAX)
-        self._text = text
-        self._nulls = choices.nulls
-        sample = _sample(text())
-        self._first_line = 1 + sample.lower().startswith("sep=")  # Excel's delimiter hint
-        self._separator = separator or _separator(sample)
-        self._spaced = _is_spaced(sample, self._separator)
-        self.notes: list[str] = []
-        self._header_line, self._names = (0, Names(header)) if header else self._find_names()
+        """Inspect a seekable file, whose first bytes are `start`. Decisions are added to `notes`.
+
+        Raises InputError if the file is ambiguous.
+        """
+        self._file, self._start, self._begin = file, start, file.tell()
+        self._options, self._notes = options, notes
+        encoding = json.detect_encoding(start).upper()
+        if not options.encoding and not encoding.startswith("UTF-8"):
+            notes.append(f"the encoding is {encoding}. Use --encoding to change it")
+        exported = export_separator(start, options)
+        self._is_export = exported is not None
+        # An export has no titles or totals, and its names and line breaks are meant as they are.
+        self._layout = options._replace(guess=options.guess and not exported)
+        self._skipped = 0
+        declared = declared_separator(self._sample())
+        self._skipped = options.header_row - 1 if options.header_row else int(declared is not None)
+        separator = options.separator or declared or exported
+        self._dialect = detect(self._sample(), self._layout._replace(separator=separator), notes)
+        self._header = find_header(self._first_rows(), self._layout, "line", notes)
+        self._check_types()
+        size = os.fstat(file.fileno()).st_size
+        self._body = Body(self._dialect, self._header, options, self._is_export, size)
         self._totals_line = 0
-        self._converts = self._kinds(choices)
+        self._decisions = self._decide(self._inspect())
 
-    def values(self) -> Iterator[tuple[int, dict[str, object] | InputError]]:
+    def __iter__(self) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
+        for run in self.runs():
+            yield from zip(run.lines, run.documents) if isinstance(run, Run) else [run]
+
+    def runs(self) -> Iterator[Run | Failure]:
+        """Yield the documents in runs. A CorruptInputError is always the last value."""
+        for block in self._body.blocks(self._tokenizer(), self._totals_line):
+            if isinstance(block, Block):
+                yield from self._converted(block)
+            else:
+                yield block
+
+    def _tokenizer(self) -> Tokenizer:
+        self._file.seek(self._begin)
+        text = Text(self._file, self._start, self._options.encoding, self._layout.guess)
+        return Tokenizer(text, self._skipped)
+
+    def _blocks(self) -> Iterator[Block]:
+        blocks = self._body.blocks(self._tokenizer(), self._totals_line)
+        return (block for block in blocks if isinstance(block, Block))
+
+    def _sample(self) -> str:
+        tokenizer = self._tokenizer()
         try:
-            for line, cells in self._body():
-                if isinstance(cells, InputError):
-                    yield line, cells
-                    continue
-                values = [
-                    convert(cell) if (cell if convert is unguarded else cell.strip()) else None
-                    for convert, cell in zip(self._converts, cells)
-                ]
-                yield line, self._names.document(values)
-        except _Unreadable as error:
-            yield error.line, CorruptInputError(str(error))
+            return tokenizer.piece()[:SAMPLE]
+        except CorruptInputError as error:
+            raise Failure(tokenizer.first_line, error).located() from None
 
-    def _find_names(self) -> tuple[int, Names]:
-        """Return the last line before the data, and the column names."""
-        first: list[Row] = []
-        with suppress(_Unreadable):  # reported later, after the preceding rows are stored
-            for line, cells in islice(self._rows(), SAMPLE_ROWS):
-                if isinstance(cells, InputError):
-                    break
-                first.append((line, cells))
-        if not first:
-            return 0, Names([])
-        at, last = header_row([cells for _, cells in first], self.notes)
-        line, names = first[at]
-        return first[last][0], column_names(list(map(unguarded, names)), line)
-
-    def _kinds(self, choices: Choices) -> list[Convert]:
-        columns = [Column(name) for name in self._names]
-        totals = Totals(len(columns))
-        held: Row | None = None  # held back, since it may be a totals row
-        with suppress(_Unreadable):
-            for line, cells in self._body():
-                if isinstance(cells, InputError):
-                    continue
-                if held:
-                    _accumulate(columns, totals, held)
-                held = line, cells
-        if held and totals.is_last(held[1]):
-            self._totals_line = held[0]
-            self.notes.append(totals.note("line", held[0]))
-        elif held:
-            _accumulate(columns, totals, held)
-        mark = decimal_mark(columns, choices, self._separator)
-        converts = [column.convert(mark, choices.dates) for column in columns]
-        notes = [column.note(each is not None) for column, each in zip(columns, converts)]
-        self.notes += filter(None, notes)
-        self.notes += [
-            f"column {column.name!r}: cells with only spaces, as in line {column.blank}, are "
-            "imported as null"
-            for column, each in zip(columns, converts)
-            if column.blank and each
-        ]
-        return [each or unguarded for each in converts]
-
-    def _body(self) -> Iterator[Read]:
-        """Yield the non-empty rows below the header, each with one cell per column."""
-        width = len(self._names)
-        for line, cells in self._rows():
-            if line <= self._header_line or line == self._totals_line:
-                continue
+    def _first_rows(self) -> list[Row]:
+        """Return the rows in which to search for the header. Later errors are reported later."""
+        rows: list[Row] = []
+        tokenizer, size = self._tokenizer(), 0
+        for line, cells in tokenizer.all_rows(self._dialect):
             if isinstance(cells, InputError):
-                yield line, cells
-            elif len(cells) > width and any(map(str.strip, cells[width:])):
-                yield line, too_many_cells(len(cells), width)
-            elif any(map(str.strip, cells)):
-                if self._nulls:
-                    cells = ["" if cell.strip() in self._nulls else cell for cell in cells]
-                yield line, cells[:width] + [""] * (width - len(cells))
-
-    def _rows(self) -> Iterator[Read]:
-        text = self._text()
-        lines = _lines(text)
-        if self._first_line == 2:
-            next(lines)
-        rows = reader(lines, delimiter=self._separator, skipinitialspace=self._spaced, strict=True)
-        while True:
-            line = rows.line_num + self._first_line
-            try:
-                yield line, next(rows)
-            except StopIteration:
+                if not rows and not self._options.header:
+                    raise Failure(line, cells).located()
+            elif any(map(str.strip, cells) if self._layout.guess else cells):
+                rows.append(Row(line, cells))
+            size += tokenizer.size
+            if len(rows) == SAMPLE_ROWS or (size > 4 * PIECE and len(rows) > 1):
                 break
-            except csv.Error as error:  # the next row begins on the next line
-                yield line, InputError(f"invalid CSV: {error}{self._rest(rows, line)}")
-        if text.broken:
-            raise _Unreadable(line, text.broken)
+        if rows and self._unguards():
+            rows[0] = Row(rows[0].line, list(map(unguarded, rows[0].cells)))
+        return rows
 
-    def _rest(self, rows: Any, line: int) -> str:
-        """Describe the extent of a row that spans several lines, as after a stray quote."""
-        last = rows.line_num + self._first_line - 1
-        return f" (the row continues to line {last})" if last > line else ""
+    def _unguards(self) -> bool:
+        return self._is_export or self._options.guess
+
+    def _check_types(self) -> None:
+        names = self._header.names
+        for name in sorted(self._options.types.keys() - {ALL_COLUMNS, *names}) if names else ():
+            raise InputError(f"--types: column {name!r} not found{did_you_mean(name, names)}")
+
+    def _inspect(self) -> list[Column]:
+        """Read the file, and return what was found in each column."""
+        forced = ("int", "float", "date")
+        columns = [
+            Column(each, self._options.type_of(each) in forced) for each in self._header.names
+        ]
+        rows, held = 0, None  # the last block is held back, since it may end with a row of totals
+        for block in self._body.blocks(self._tokenizer(), notes=self._notes):
+            if isinstance(block, Block):
+                rows += _add(columns, held) if held else 0
+                held = block
+            elif isinstance(block.error, CorruptInputError) and not self._options.partial:
+                raise block.located()
+        if held:
+            rows += _add(columns, held.part(slice(-1)))
+            if self._layout.guess and self._is_totals(columns, rows, held.lines[-1], held.row(-1)):
+                self._totals_line = held.lines[-1]
+            else:
+                _add(columns, held.part(slice(-1, None)))
+        irregular = [
+            at
+            for at, column in enumerate(columns)
+            if column.is_irregular() and self._options.type_of(column.name) == "auto"
+        ]
+        for block in self._blocks() if irregular else ():
+            for at in irregular:
+                columns[at].compare(block.columns[at].texts())
+        return columns
+
+    def _is_totals(self, columns: list[Column], rows: int, line: int, cells: list[str]) -> bool:
+        summed = totals_columns(cells, rows, [column.filled for column in columns])
+        if summed is None:
+            return False
+        usual = self._options.decimal or usual_mark(columns, self._dialect.separator) or "."
+        marks = {at: min(columns[at].marks(), default=usual) for at in summed}
+        totals = dict.fromkeys(summed, 0.0)
+        for block in self._blocks():
+            others = block.part(slice(-1)) if block.lines[-1] == line else block
+            for at, mark in marks.items():
+                totals[at] += sum(_number(cell, mark) or 0 for cell in others.columns[at].texts())
+        pairs = [(_number(cells[at], mark), totals[at]) for at, mark in marks.items()]
+        return are_totals(pairs, f"line {line}", self._notes)
+
+    def _decide(self, columns: list[Column]) -> list[Decision]:
+        decisions = decide_all(columns, self._options, self._dialect.separator, self._is_export)
+        notes = [note for decision in decisions for note in decision.notes]
+        self._notes += notes[:COLUMN_NOTES_MAX]
+        if notes[COLUMN_NOTES_MAX:]:
+            self._notes.append(f"{len(notes) - COLUMN_NOTES_MAX} more notes on columns are omitted")
+        return decisions
+
+    def _converted(self, block: Block) -> Iterator[Run | Failure]:
+        names = self._header.names
+        errors: dict[int, InputError] = {}  # by the index of the row
+        columns = [
+            self._values(name, decision, cells, errors)
+            for name, decision, cells in zip(names, self._decisions, block.columns)
+        ]
+        documents = list(map(dict, map(zip, repeat(names), zip(*columns))))
+        if self._header.unnamed:
+            documents = list(map(self._header.drop_unnamed, documents))
+        begin, names_size = 0, sum(len(name) + _FIELD_SIZE for name in names)
+        for end in [*sorted(errors), len(documents)]:
+            if begin < end:
+                parts = {name: values[begin:end] for name, values in zip(names, columns)}
+                size = (end - begin) * (names_size + block.size // len(documents))
+                yield Run(block.lines[begin:end], documents[begin:end], parts, size)
+            if end in errors:
+                yield Failure(block.lines[end], errors[end])
+            begin = end + 1
+
+    def _values(
+        self, name: str, decision: Decision, cells: Cells, errors: dict[int, InputError]
+    ) -> list[Any]:
+        """Convert the cells of a column, and add those that do not have its type to `errors`."""
+        if decision.type == "string":
+            return self._strings(cells)
+        if decision.plain:
+            with suppress(ValueError):  # the file has changed since it was inspected
+                return cells.numbers(int if decision.type == "int" else float)
+        convert = converter(decision.type, decision.mark, decision.order)
+        texts, values = cells.texts(), {}
+        for cell in set(texts):
+            with suppress(ValueError):
+                text = unguarded(cell).strip()
+                values[cell] = convert(text) if text else None
+        if not all(map(values.__contains__, texts)):
+            for at, cell in enumerate(texts):
+                if cell not in values:
+                    errors.setdefault(at, mismatch(name, decision.type, cell))
+        return list(map(values.get, texts))
+
+    def _strings(self, cells: Cells) -> list[Any]:
+        strings = cells.strings()
+        if not self._unguards() or "\n'" not in "\n" + "\n".join(filter(None, strings)):
+            return strings
+        restored = [each and unguarded(each) for each in strings]
+        if not self._is_export and restored != strings and _UNGUARDED not in self._notes:
+            self._notes.append(_UNGUARDED)
+        return restored
 
 
-def _accumulate(columns: list[Column], totals: Totals, row: Row) -> None:
-    line, cells = row
-    totals.add(cells)
-    for column, cell in zip(columns, cells):
-        column.add(line, cell)
+def _add(columns: list[Column], block: Block) -> int:
+    for column, cells in zip(columns, block.columns):
+        column.add_all(block.lines, cells)
+    return len(block.lines)
 
 
-class _Unreadable(Exception):
-    def __init__(self, line: int, why: str) -> None:
-        super().__init__(why)
-        self.line = line
-
-
-def separates(sample: str) -> bool:
-    """Return whether the text looks like a delimited table."""
-    return max(_widths(sample, each)[0] for each in _SEPARATORS) > 1
-
-
-def _sample(text: Text) -> str:
-    parts: list[str] = []
-    while sum(map(len, parts)) < _SAMPLE and (piece := text.read()) is not None:
-        parts.append(piece)
-    return "".join(parts)
-
-
-def _separator(sample: str) -> str:
-    """Detect the delimiter: the one that gives the most rows the same number of cells."""
-    declared = sample[4:5]
-    if sample.lower().startswith("sep=") and declared.strip(" \n"):
-        return declared
-    fits = {each: _widths(sample, each) for each in _SEPARATORS}
-    best = max(share for width, share in fits.values() if width > 1) if separates(sample) else 0
-    likely = [each for each, (width, share) in fits.items() if width > 1 and share == best]
-    if len(likely) > 1:
-        choices = " or ".join(_SEPARATORS[each] for each in likely)
-        raise InputError(f"the delimiter may be {choices}. Specify it with --separator")
-    if not likely and _is_aligned(sample):
-        raise InputError(
-            "the columns may be separated by spaces. If so, use --separator ' '. If the file has "
-            "one column, use --separator ','"
-        )
-    return likely[0] if likely else ","
-
-
-def _is_spaced(sample: str, separator: str) -> bool:
-    """Return whether to skip spaces after a delimiter: it is a space, or one always follows it."""
-    spaced, quoted = sample.count(separator + " "), sample.count(separator + '"')
-    return separator == " " or (spaced > 0 and sample.count(separator) == spaced + quoted)
-
-
-def _is_aligned(sample: str) -> bool:
-    """Return whether all rows have the same number of words. Two words may be a person's name."""
-    words = [len(line.split()) for line in sample.split("\n")[:-1] if line.strip()]
-    return len(words) > 1 and min(words) == max(words) > 2
-
-
-def _widths(sample: str, separator: str) -> tuple[int, float]:
-    """Return the most common number of cells per row, and the fraction of rows that have it."""
-    lines = sample.split("\n")[: -1 if len(sample) >= _SAMPLE else None]
+def _number(cell: str, mark: str) -> float | None:
     try:
-        rows = reader(io.StringIO("\n".join(lines)), delimiter=separator)
-        widths = Counter(len(cells) for cells in rows if filled(cells))
-    except csv.Error:
-        return 1, 0
-    if not widths:
-        return 1, 0
-    width, count = max(widths.items(), key=lambda each: (each[1], each[0]))
-    return width, count / widths.total()
-
-
-def _lines(text: Text) -> Iterator[str]:
-    held = ""
-    while (piece := text.read()) is not None:
-        lines = (held + piece).split("\n") if "\n" in piece else [held + piece]
-        held = lines.pop()
-        if len(held) > CELL_MAX:
-            raise _Unreadable(0, f"a line has more than {CELL_MAX >> 20} million characters")
-        for line in lines:
-            yield line + "\n"
-    if held and not text.broken:
-        yield held
+        return to_float(cell.strip(), mark)
+    except ValueError:
+        return None

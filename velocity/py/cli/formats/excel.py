@@ -6,23 +6,13 @@ import math
 import re
 from collections.abc import Iterator
 from functools import cache
-from itertools import chain, islice
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats.cells import Column
-from velocity.py.cli.formats.conversion import to_field_value
-from velocity.py.cli.formats.header import (
-    SAMPLE_ROWS,
-    Names,
-    Totals,
-    column_names,
-    filled,
-    header_row,
-    too_many_cells,
-)
+from velocity.py.cli.formats import sheets
 from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.number_formats import NumberFormat
+from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.tables import not_found
 from velocity.py.cli.formats.workbooks import Cell, Range, Workbook, reporting_corruption
@@ -30,9 +20,7 @@ from velocity.py.cli.formats.workbooks import Cell, Range, Workbook, reporting_c
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 
 
-def rows(
-    file: IO[bytes], table: str | None, header: list[str] | None, notes: list[str]
-) -> Iterator[tuple[int, Any]]:
+def rows(file: IO[bytes], options: ReadOptions, notes: list[str]) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a sheet as documents, with their row numbers. Raises CorruptInputError."""
     try:
         import openpyxl  # noqa: F401
@@ -40,45 +28,10 @@ def rows(
         raise missing_library("reading an Excel file", "openpyxl") from None
     with reporting_corruption():
         book = Workbook(file)
-        sheet = _sheet(book, table)
-    yield from _documents(_cells(book, sheet, Notes(notes)), header, notes)
-
-
-def _documents(
-    rows: Iterator[tuple[int, list[Any]]], header: list[str] | None, notes: list[str]
-) -> Iterator[tuple[int, Any]]:
-    first = list(islice(rows, SAMPLE_ROWS))
-    last = -1  # the last row before the data
-    names = Names(header or [])
-    if header is None and first:
-        at, last = header_row([cells for _, cells in first], notes)
-        names = column_names(first[at][1], first[at][0])
-    totals = Totals(len(names))
-    texts = [Column(name) for name in names]
-    previous: tuple[int, list[Any]] | None = None  # held back, since it may be a totals row
-    for number, cells in chain(first[last + 1 :], rows):
-        if previous:
-            totals.add(previous[1])
-            yield previous[0], _document(names, previous[1])
-        previous = number, cells
-        for column, cell in zip(texts, cells):
-            if isinstance(cell, str):
-                column.add(number, cell)
-    if previous and totals.is_last(previous[1]):
-        notes.append(totals.note("row", previous[0]))
-    elif previous:
-        yield previous[0], _document(names, previous[1])
-    notes += filter(None, (column.text_cells_note("row") for column in texts))
-
-
-def _document(names: Names, cells: list[Any]) -> dict[str, Any] | InputError:
-    try:
-        if filled(cells[len(names) :]):
-            raise too_many_cells(len(cells), len(names))
-        cells += [None] * (len(names) - len(cells))
-        return names.document(map(to_field_value, cells))
-    except InputError as error:
-        return error
+        sheet = _sheet(book, options.table)
+    if book.is_export:
+        options = options._replace(guess=False)
+    yield from sheets.documents(_cells(book, sheet, Notes(notes)), options, notes)
 
 
 def _sheet(book: Workbook, table: str | None) -> str:

@@ -1,21 +1,32 @@
-"""Finds the header and the end of a table's data.
+"""Finds the header of a table, and the rows of units and totals that are not data.
 
-A table may have titles, notes and empty rows above its header, a row of units below the header, and
-a row of totals at the end.
+A row is skipped only if there is evidence that it is not data. Where the header could be either of
+two rows, the user must pass --header-row.
 """
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.formats.cells import NUMBERS, TEXT, shape_of
+from velocity.py.cli.formats.options import ReadOptions
 
 SAMPLE_ROWS = 100  # rows that are searched for the header
 
-_NUMBER = re.compile(r"[-+]?\d[\d.,]*|\d+[./-]\d+[./-]\d+", re.ASCII)
+_NUMBER = re.compile(r"[-+]?\d[\d.,]*|\d+[./-]\d+[./-]\d+(?:[T ]\d\d?:\d\d.*)?", re.ASCII)
 _YEAR = re.compile(r"(?:19|20)\d\d", re.ASCII)
+_DIGITS = re.compile(r"\d+")
+_VALUE = re.compile(r"[^\s@]+@[^\s@.]+\.[^\s@]+|https?://\S+|[0-9a-f-]{24,}|true|false", re.I)
+_COMMENT = re.compile(r"(?:#|//)+(\s?)")
+_UNIT = re.compile(
+    r"\(.+\)|\[.+\]|(?:in )?(?:[/·*]?(?:[kcmµμnMGT]?(?:m|g|s|l|L|Wh?|Hz|Pa|mol|B|V|J|N)|t|h|min|ha"
+    r"|bar|ft|lbs?|oz|mph|rpm|ppm|pcs|years|days|hours|°[CF]?|[%‰€$£¥]|EUR|USD|GBP)[23²³]?){1,3}"
+)
 _TOTAL = re.compile(
     r"\W*(?:(?:grand|sub|sum|overall)[ -]?)?(?:totals?|totale|totaal|sum|summe|gesamt|gesamtsumme|"
     r"insgesamt|somme|suma|average|mean|итого|всего|合計|合计|总计|總計)\b.*",
@@ -23,114 +34,280 @@ _TOTAL = re.compile(
 )
 
 
+class Row(NamedTuple):
+    """A row that is not empty, with its first line or its row number."""
+
+    line: int
+    cells: Sequence[str]
+
+
+class Header(NamedTuple):
+    """The column names, those among them that were generated, and the last line before the data."""
+
+    names: Sequence[str]
+    unnamed: Sequence[str] = ()
+    last_line: int = 0
+
+    def drop_unnamed(self, document: dict[str, Any]) -> dict[str, Any]:
+        """Remove the unnamed columns that have no value."""
+        for name in self.unnamed:
+            if document[name] is None:
+                del document[name]
+        return document
+
+    def is_repeated_by(self, cells: Sequence[str]) -> bool:
+        """Return whether a row is the header of an appended file.
+
+        Raises InputError if it has the same names in another order.
+        """
+        found = _names(cells)
+        found[:1] = [name.lstrip("\ufeff").strip('"') for name in found[:1]]
+        unnamed = set(self.unnamed)
+        names = ["" if name in unnamed else name for name in self.names]
+        if found != names and sorted(found) == sorted(names):
+            raise InputError(
+                "the row repeats the header in another order. Import the files separately, or use "
+                "--no-guess if it is data"
+            )
+        return found == names
+
+
 def filled(cells: Sequence[object]) -> int:
     return sum(cell is not None and str(cell).strip() != "" for cell in cells)
 
 
-def header_row(rows: Sequence[Sequence[object]], notes: list[str]) -> tuple[int, int]:
-    """Return the indexes of the header and of the last row before the data.
-
-    The header is the first row with more than half as many values as the fullest row. Skipped rows
-    are reported in `notes`.
-    """
-    widest = max(map(filled, rows), default=0)
-    at = next((n for n, cells in enumerate(rows) if filled(cells) * 2 > widest), 0)
-    if above := sum(filled(cells) > 0 for cells in rows[:at]):
-        notes.append(f"skipped {above} {'row' if above == 1 else 'rows'} above the header")
-    if not _has_units(rows[at + 1 :]):
-        return at, at
-    units = " ".join(str(cell).strip() for cell in rows[at + 1] if filled([cell]))
+def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[str]) -> Header:
+    """Find the header in the first rows, from --header-row on. Raises InputError if ambiguous."""
+    if options.header and not options.header_row:
+        return Header(options.header)
+    if options.header_row and not (rows and rows[0].line == options.header_row):
+        raise InputError(f"--header-row {options.header_row}: that {unit} is empty or missing")
+    if not rows:
+        return Header([])
+    if options.header:
+        return Header(options.header, last_line=rows[0].line)
+    if not options.guess:
+        return _header(rows[0], list(rows[0].cells), unit)
+    if not options.header_row:
+        at = _header_index(rows, options, unit)
+        _check_names(rows[at], rows[at + 1 :], options, unit, notes)
+        if at:
+            notes.append(f"skipped {at} {'row' if at == 1 else 'rows'} above the header")
+        rows = rows[at:]
+    header = _header(rows[0], _names(rows[0].cells), unit)
+    if not _has_units(rows[1:]):
+        return header
+    units = " ".join(filter(None, _names(rows[1].cells)))
     notes.append(f"skipped a row of units below the header: {units}")
-    return at, at + 1
+    return header._replace(last_line=rows[1].line)
 
 
-def _has_units(rows: Sequence[Sequence[object]]) -> bool:
-    """Return whether the first row holds the units of the others.
-
-    Such a row has words where the others have numbers, and is empty in a column that they all fill.
-    """
-    if len(rows) < 2 or not filled(rows[0]):
-        return False
-    units, *others = rows
-    others = [cells for cells in others if filled(cells)]
-    gap = False
-    for column, unit in enumerate(units):
-        below = [str(cells[column]) for cells in others if filled(cells[column : column + 1])]
-        if not filled([unit]):
-            gap |= len(below) == len(others) > 0
-        elif _has_digit(str(unit)) or not below or not all(map(_has_digit, below)):
-            return False
-    return gap
+def _names(cells: Sequence[str]) -> list[str]:
+    """Normalize the white space of the cells, and remove the empty ones at the end."""
+    names = [" ".join(cell.split()) for cell in cells]
+    while names and not names[-1]:
+        names.pop()
+    return names
 
 
-def _has_digit(text: str) -> bool:
-    return any(map(str.isdigit, text))
-
-
-class Totals:
-    """Detects a totals row: it has a label such as "Total", and is empty in a column that all other
-    rows fill."""
-
-    def __init__(self, width: int) -> None:
-        self._filled = [0] * width
-        self._rows = 0
-
-    def add(self, cells: Sequence[object]) -> None:
-        self._rows += 1
-        for column, cell in enumerate(cells[: len(self._filled)]):
-            self._filled[column] += cell is not None and cell != ""
-
-    def is_last(self, cells: Sequence[object]) -> bool:
-        name = next((str(cell) for cell in cells if filled([cell])), "")
-        return (
-            self._rows > 1
-            and _TOTAL.fullmatch(name) is not None
-            and any(
-                count == self._rows and not filled(cells[column : column + 1])
-                for column, count in enumerate(self._filled)
+def _header(row: Row, names: list[str], unit: str) -> Header:
+    unnamed = {at: f"column {at + 1}" for at, name in enumerate(names) if not name}
+    names = [name or unnamed[at] for at, name in enumerate(names)]
+    for name, count in Counter(names).items():
+        if count > 1:
+            raise InputError(
+                f"{unit} {row.line}: duplicate column name {name!r:.80}. Rename one column, or "
+                f"name all with --header and --header-row {row.line}"
             )
+    return Header(names, list(unnamed.values()), row.line)
+
+
+def _header_index(rows: list[Row], options: ReadOptions, unit: str) -> int:
+    """Return the index of the header: the first row, unless a later one begins a wider table."""
+    sizes = [_size(row) for row in rows]
+    for at in range(len(rows) - 2, 0, -1):
+        widest, below = max(sizes[:at]), sizes[at + 1 :]
+        begins_table = sizes[at] > widest and 2 * sum(size > widest for size in below) > len(below)
+        if not begins_table or _value_in(rows[at], rows[at + 1 :], options):
+            continue
+        if _is_preamble(rows[:at], rows[at], rows[at + 1 :], options):
+            return at
+        if _is_comment(rows[at - 1]):
+            raise _comment_error(rows[at - 1], unit)
+        advice = ". If the file has one column, use --separator with a character that it lacks"
+        raise InputError(
+            f"{unit} {rows[at].line} has more cells than the {unit}s above it, so the header is "
+            f"ambiguous. Use --header-row {rows[at].line} if that is the header, or --header-row "
+            f"{rows[0].line}{advice if len(rows[0].cells) == 1 and unit == 'line' else ''}"
+        )
+    return 0
+
+
+def _size(row: Row) -> int:
+    """Return the number of columns that a row spans. A title or a comment counts as one."""
+    extent = len(_names(row.cells))
+    return 1 if _is_comment(row) or (extent > 2 and filled(row.cells) == 1) else extent
+
+
+def _is_comment(row: Row) -> bool:
+    found = _COMMENT.match(row.cells[0].rstrip())
+    return found is not None and found[1] != ""
+
+
+def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadOptions) -> bool:
+    """Return whether the rows above a possible header are certainly not a table themselves."""
+    is_evident = (
+        header.line > above[-1].line + 1
+        or any(map(options.is_id, header.cells))
+        or any(_is_typed(_column(below, at)) for at, name in enumerate(header.cells) if name)
+    )
+    comments = [row for row in above if _is_comment(row)]
+    if comments and len(_names(comments[-1].cells)) >= _size(header) and not is_evident:
+        return False  # the header may be written as a comment
+    others = [row for row in above if not _is_comment(row)]
+    pairs = [row for row in others if filled(row.cells) > 1]
+    if not pairs:
+        return is_evident or all(map(_is_title, others))
+    are_facts = all(_first_value(row.cells).endswith(":") for row in pairs)
+    return are_facts or (is_evident and len(pairs) == 1 and 2 * _size(pairs[0]) <= _size(header))
+
+
+def _is_title(row: Row) -> bool:
+    """Return whether a row's only value is unlike a column name."""
+    text = _first_value(row.cells)
+    return len(text.split(None, 3)) > (1 if len(row.cells) > 1 else 2) or text.startswith("#")
+
+
+def _first_value(cells: Sequence[str]) -> str:
+    return next(filter(None, map(str.strip, cells)), "")
+
+
+def _column(rows: list[Row], at: int) -> list[str]:
+    """Return the values that the rows have in a column."""
+    cells = (row.cells[at].strip() for row in rows if at < len(row.cells))
+    return [cell for cell in cells if cell]
+
+
+def _is_typed(cells: list[str]) -> bool:
+    """Return whether most cells are numbers, dates or other values that no name resembles."""
+    typed = sum(bool(_NUMBER.fullmatch(cell[:200])) or _form(cell) == "value" for cell in cells)
+    return 2 * typed > len(cells)
+
+
+def _form(cell: str) -> str:
+    """Return what a value has in common with the others of its column, or "" for a word."""
+    text = cell[:200]
+    if _YEAR.fullmatch(text):
+        return "year"
+    if _VALUE.fullmatch(text):
+        return "value"
+    return _DIGITS.sub("0", text) if _DIGITS.search(text) else ""
+
+
+def _value_in(row: Row, below: list[Row], options: ReadOptions) -> str | None:
+    """Return a cell that shows that the row is data: a number, or one like all those below it."""
+    if any(map(options.is_id, row.cells)):
+        return None
+    for at, cell in enumerate(map(str.strip, row.cells)):
+        form = _form(cell)
+        if form not in ("", "year") and _NUMBER.fullmatch(cell[:200]):
+            return cell
+        if form and set(map(_form, _column(below, at))) == {form}:
+            return cell
+    return None
+
+
+def _check_names(
+    row: Row, below: list[Row], options: ReadOptions, unit: str, notes: list[str]
+) -> None:
+    """Raise InputError if the row that would be the header may be something else."""
+    if any("\0" in cell for cell in row.cells):
+        raise InputError(f"{unit} {row.line}: not a text file: a column name contains a NUL byte")
+    if value := _value_in(row, below, options):
+        raise InputError(
+            f"{unit} {row.line}: expected a column name, got {value!r:.80}. If the file has no "
+            f"header, name the columns with --header, such as --header id,name,age. If it is the "
+            f"header, use --header-row {row.line}"
+        )
+    if _is_comment(row):
+        raise _comment_error(row, unit)
+    first = row.cells[0].strip()
+    if _COMMENT.match(first) and len(first) > 1:
+        notes.append(
+            f"{unit} {row.line} is used as the header. If it is a comment, use --header-row"
         )
 
-    @staticmethod
-    def note(unit: str, line: int) -> str:
-        return f"skipped a row of totals at the end ({unit} {line})"
+
+def _comment_error(row: Row, unit: str) -> InputError:
+    return InputError(
+        f"{unit} {row.line} may be a comment or the header. Specify the header's {unit} with "
+        f"--header-row, such as --header-row {row.line + 1}"
+    )
 
 
-class Names(list[str]):
-    """The column names. `unnamed` lists the names generated for columns that have none."""
+def _has_units(rows: list[Row]) -> bool:
+    """Return whether the first row has only units, each above numbers, and lacks a row's label."""
+    if len(rows) < 2:
+        return False
+    units, others = _names(rows[0].cells), rows[1:]
+    for at, text in enumerate(units):
+        if text:
+            is_unit = len(text) <= 30 and text.isprintable() and _UNIT.fullmatch(text)
+            shapes = set(map(shape_of, _column(others, at))) or {TEXT}
+            if not is_unit or any(shape.kind not in NUMBERS for shape in shapes):
+                return False
+    units += [""] * (len(others[0].cells) - len(units))
+    return any(len(_column(others, at)) == len(others) for at, text in enumerate(units) if not text)
 
-    def __init__(self, names: Sequence[str], unnamed: Sequence[str] = ()) -> None:
-        super().__init__(names)
-        self._unnamed = unnamed
 
-    def document(self, values: Iterable[Any]) -> dict[str, Any]:
-        """Convert a row to a document. An unnamed column is included only if it has a value."""
-        fields = dict(zip(self, values))
-        for name in self._unnamed:
-            if fields.get(name) is None:
-                fields.pop(name, None)
-        return fields
+def totals_columns(cells: Sequence[str], rows: int, counts: Sequence[int]) -> list[int] | None:
+    """Return the columns with the sums, if the last row resembles a row of totals, else None.
+
+    Such a row has a label such as "Total", and is empty in a column that all others fill. `counts`
+    has the number of values of each column in the `rows` other rows.
+    """
+    has_gap = any(count == rows and not cell.strip() for count, cell in zip(counts, cells))
+    if rows < 2 or not has_gap or not _TOTAL.fullmatch(_first_value(cells)[:200]):
+        return None
+    return [at for at, cell in enumerate(cells) if cell.strip()][1:]
+
+
+def are_totals(pairs: Sequence[tuple[Any, float]], place: str, notes: list[str]) -> bool:
+    """Return whether each value is the sum that it is paired with, and report the decision."""
+    if pairs and all(
+        type(value) in (int, float) and math.isclose(value, total) for value, total in pairs
+    ):
+        notes.append(f"skipped a row of totals at the end ({place})")
+        return True
+    notes.append(
+        f"{place} resembles a row of totals, but is imported because its values are not the sums "
+        "of their columns"
+    )
+    return False
 
 
 def too_many_cells(cells: int, columns: int) -> InputError:
     """Return the error for a row that is wider than the header."""
-    return InputError(f"the row has {cells} cells, but the header has only {columns}")
+    return InputError(
+        f"the row has {cells} cells, but the header has only {columns}. If the header or the "
+        "delimiter was misdetected, use --header-row or --separator"
+    )
 
 
-def column_names(cells: Sequence[object], line: int) -> Names:
-    """Return the column names in a header row. Raises InputError if the row is not a header."""
-    names = ["" if cell is None else " ".join(str(cell).split()) for cell in cells]
-    while names and not names[-1]:
-        names.pop()
-    for number, name in enumerate(names, 1):
-        if "\0" in name:
-            raise InputError(f"line {line}: not a text file: a column name contains a NUL byte")
-        if _NUMBER.fullmatch(name) and not _YEAR.fullmatch(name):
-            raise InputError(
-                f"line {line}: expected a column name, got {name!r}. If the file has no header, "
-                "name the columns with --header, such as --header id,name,age"
-            )
-        if name and name in names[: number - 1]:
-            raise InputError(f"line {line}: duplicate column name {name!r}. Rename one column")
-    numbered = {n: f"column {n}" for n, name in enumerate(names, 1) if not name}
-    return Names([name or numbered[n] for n, name in enumerate(names, 1)], list(numbered.values()))
+class Occurrences:
+    """Counts rows with some irregularity, for one note about all of them."""
+
+    def __init__(self, unit: str, text: str) -> None:
+        self._unit, self._text = unit, text
+        self._count = self._first = 0
+
+    def add(self, line: int) -> None:
+        self._count += 1
+        self._first = self._first or line
+
+    def notes(self) -> list[str]:
+        others = f" and {self._count - 1} more" if self._count > 1 else ""
+        return [f"{self._unit} {self._first}{others}: {self._text}"] if self._count else []
+
+
+REPEATED_HEADER = "skipped a repetition of the header. Use --no-guess to keep it"

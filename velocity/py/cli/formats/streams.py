@@ -8,7 +8,7 @@ import json
 import shutil
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
@@ -98,42 +98,65 @@ def temporary_copy(file: io.BufferedReader, opened: ExitStack) -> io.BufferedRea
 
 
 class Text:
-    """Decodes a file in chunks, and translates all line ends to a newline."""
+    """Decodes a file in chunks, none of which ends between CR and LF."""
 
-    def __init__(self, file: io.BufferedReader, start: bytes, encoding: str | None = None) -> None:
-        """`start` is the first bytes of the file, from which the encoding is detected."""
+    def __init__(
+        self,
+        file: io.BufferedReader,
+        start: bytes,
+        encoding: str | None = None,
+        translate: bool = True,
+    ) -> None:
+        """`start` is the first bytes of the file, from which the encoding is detected.
+
+        With `translate`, all line ends become a newline.
+        """
         self.broken = ""  # the error that ended the text early
         self._file = file
         self._more = True
         self._has_explicit_encoding = encoding is not None
         self._name = encoding or json.detect_encoding(start)
-        decoder = codecs.getincrementaldecoder(self._name)()
-        self._decoder = io.IncrementalNewlineDecoder(decoder, translate=True)
+        self._decoder = codecs.getincrementaldecoder(self._name)()
+        self._newlines = io.IncrementalNewlineDecoder(None, translate)
+        self._has_begun = False
 
     def read(self) -> str | None:
         """Return the next chunk, which may be empty, or None at the end."""
         if not self._more:
             return None
+        text = self._decoded()
+        if text and not self._has_begun:
+            text, self._has_begun = text.removeprefix("\ufeff"), True
+        return self._newlines.decode(text, final=not self._more)
+
+    def _decoded(self) -> str:
         try:
             data = self._file.read1(CHUNK)
-            self._more = bool(data)
-            return self._decoder.decode(data, final=not data)
-        except UnicodeDecodeError as error:
-            self._more = False
-            name = "UTF-8" if error.encoding == "utf-8" else error.encoding.upper()
-            self.broken = (
-                f"the file is not valid {name}: {error.reason} 0x{error.object[error.start]:02x}. "
-                "Specify its encoding, such as --encoding windows-1252 for CSV from Excel in "
-                "Western Europe or the Americas"
-            )
-            if (
-                not self._has_explicit_encoding
-                and error.encoding == "utf-8"
-                and b"\0" in error.object
-            ):
-                self.broken = "the file is neither text nor a supported binary format"
-            return bytes(error.object[: error.start]).decode(error.encoding)
         except CorruptInputError as error:
-            self._more = False
-            self.broken = str(error)
+            self._more, self.broken = False, str(error)
             return ""
+        self._more = bool(data)
+        state = self._decoder.getstate()
+        try:
+            return self._decoder.decode(data, final=not data)
+        except UnicodeError as error:
+            self._more, self.broken = False, self._explanation(error)
+        self._decoder.setstate(state)
+        valid = []
+        with suppress(UnicodeError):
+            for at in range(len(data)):
+                valid.append(self._decoder.decode(data[at : at + 1]))
+        return "".join(valid)
+
+    def _explanation(self, error: UnicodeError) -> str:
+        reason = str(error)
+        if isinstance(error, UnicodeDecodeError):
+            reason = f"{error.reason} 0x{error.object[error.start : error.start + 1].hex()}"
+            is_assumed = not self._has_explicit_encoding and error.encoding == "utf-8"
+            if is_assumed and b"\0" in error.object:
+                return "the file is neither text nor a supported binary format"
+        return (
+            f"the file is not valid {self._name.upper().removesuffix('-SIG')}: {reason}. Specify "
+            "its encoding, such as --encoding windows-1252 for CSV from Excel in Western Europe or "
+            "the Americas"
+        )

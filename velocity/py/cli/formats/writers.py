@@ -26,9 +26,7 @@ def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None
     if format in ("json", "msgpack"):
         _objects(file, selections, format)
     elif format in ("csv", "tsv"):
-        with selections[0].table() as table:
-            separator = "\t" if format == "tsv" else ","
-            csv_writer.write(file, list(table.columns), table.rows(), separator)
+        csv_writer.write(file, selections[0], "\t" if format == "tsv" else ",")
     elif format == "bson":
         bson_files.write(file, selections[0])
     elif format == "yaml":

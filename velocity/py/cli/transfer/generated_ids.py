@@ -20,7 +20,7 @@ from typing import IO
 from velocity.py.cli.common.options import address_of_server, data_dir
 from velocity.py.cli.common.settings import warn
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
-from velocity.py.values.ids import encode
+from velocity.py.values.ids import encode_ascending
 
 _RANDOM_BITS = 80
 _STEP_BITS = 32  # a random gap between ids, so that one does not predict the next
@@ -65,11 +65,18 @@ class IdGenerator:
             name = blake2b(repr(identity).encode(), digest_size=8).hexdigest()
             self._seed_path = os.path.join(directory, f"import-{name}")
             self._load_or_save_seed(directory)
-        self._key = self._seed.to_bytes(16, "big")
+        self._keyed = blake2b(digest_size=_STEP_BITS // 8, key=self._seed.to_bytes(16, "big"))
 
-    def id(self, number: int) -> str:
-        step = blake2b(number.to_bytes(8, "big"), digest_size=_STEP_BITS // 8, key=self._key)
-        return encode(self._seed + (number << _STEP_BITS) + int.from_bytes(step.digest(), "big"))
+    def ids(self, numbers: range) -> list[str]:
+        """Return the ids of the documents with these numbers."""
+        keyed, values = self._keyed, []
+        for number in numbers:
+            step = keyed.copy()
+            step.update(number.to_bytes(8, "big"))
+            values.append(
+                self._seed + (number << _STEP_BITS) + int.from_bytes(step.digest(), "big")
+            )
+        return encode_ascending(values)
 
     def done(self) -> None:
         """Remove the seed once all documents are on disk. Another import then stores new copies."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import unicodedata
 from typing import Any
 
+from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.transfer.summary import Position
 
 _NO_BREAK = "\u00a0\u202f"
@@ -19,6 +20,16 @@ def normalized(text: str) -> str:
     return unicodedata.normalize("NFC", text.translate(_SPACES)).strip(_WHITESPACE)
 
 
+def has_lookalikes(column: list[Any]) -> bool:
+    """Return whether normalization may change a value. It is faster than checking each."""
+    kinds = set(map(type, column)) - {type(None)}
+    if kinds != {str}:
+        return not kinds.isdisjoint((str, list, dict))
+    text = "\n".join(["", *filter(None, column), ""])
+    suspects = ("\n ", " \n", "\t", *_NO_BREAK)
+    return any(each in text for each in suspects) or not unicodedata.is_normalized("NFC", text)
+
+
 class Normalizer:
     """Normalizes the strings of imported documents if enabled, else counts the lookalikes."""
 
@@ -30,11 +41,11 @@ class Normalizer:
     def checked(self, position: Position, fields: dict[str, Any]) -> dict[str, Any]:
         """Return the document's fields, normalized if enabled."""
         if self._enabled:
-            return {normalized(name): _normalized_value(value) for name, value in fields.items()}
+            return _normalized_fields(fields)
         for name, value in fields.items():
             if lookalike := _first_lookalike(value):
                 self._count += 1
-                self._first = self._first or f"{position}, field {name!r}: {lookalike!a}"
+                self._first = self._first or f"{position}, field {name!r}: {lookalike!a:.80}"
         return fields
 
     def notes(self) -> list[str]:
@@ -53,8 +64,18 @@ def _normalized_value(value: Any) -> Any:
     if isinstance(value, list):
         return [_normalized_value(item) for item in value]
     if isinstance(value, dict):
-        return {normalized(name): _normalized_value(item) for name, item in value.items()}
+        return _normalized_fields(value)
     return value
+
+
+def _normalized_fields(fields: dict[Any, Any]) -> dict[str, Any]:
+    result = {}
+    for name, value in fields.items():
+        key = _normalized_value(name)
+        if key in result:
+            raise InputError(f"--clean would merge two fields into {key!r:.80}. Rename one of them")
+        result[key] = _normalized_value(value)
+    return result
 
 
 def _first_lookalike(value: Any) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import repeat
 from typing import Any, NamedTuple
 
 ERRORS_SHOWN = 20
@@ -20,6 +21,10 @@ class Position(NamedTuple):
     line: int
     nth: int
 
+    @classmethod
+    def of_rows(cls, numbers: Iterable[int], unit: str, lines: Iterable[int]) -> list[Position]:
+        return list(map(tuple.__new__, repeat(cls), zip(numbers, repeat(unit), lines, repeat(1))))
+
     def __str__(self) -> str:
         return f"{self.unit} {self.line}" + (f", document {self.nth}" if self.nth > 1 else "")
 
@@ -33,26 +38,36 @@ class InputDocument(NamedTuple):
     fields: dict[str, Any]
     expiry: int  # ns since 1970; 0: never
 
+    @classmethod
+    def of_rows(
+        cls, positions: list[Position], collection: str, ids: list[str], rows: list[dict[str, Any]]
+    ) -> list[InputDocument]:
+        values = zip(positions, repeat(collection), ids, rows, repeat(0))
+        return list(map(tuple.__new__, repeat(cls), values))  # much faster than calling the class
+
 
 class Summary:
     """Counts the outcomes of the documents that were read."""
 
-    def __init__(self) -> None:
+    def __init__(self, unit: str) -> None:
         self.first_stamp = 0  # commit timestamp of the first document that was stored
         self.documents = self.repeated = self.replaced = self.skipped_existing = self.expired = 0
         self.errors = 0  # lines skipped because of --on-error skip
         self.corrupt_at = ""  # the position after which the file could not be read
         self.hidden_ids = False
-        self.unit = "line"
+        self.unit = unit
         self._first_repeated = ""
 
     def count(
         self,
-        batch: Iterable[InputDocument],
+        batch: list[InputDocument],
         existing: dict[tuple[str, str], int],
         insert_only: bool,
     ) -> None:
         """Count a stored batch. `existing` has the commit timestamps from before the batch."""
+        if not existing and len({each.id for each in batch}) == len(batch):
+            self.documents += len(batch)
+            return
         for each in batch:
             key = each.collection, each.id
             stamp = existing.get(key)
