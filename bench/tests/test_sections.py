@@ -9,6 +9,7 @@ from bench.harness.command import ROOT
 from bench.workloads.cluster import claims
 from bench.workloads.columns import frames
 from bench.workloads.documents import embedded, threads
+from bench.workloads.everyday import importing
 from bench.workloads.processes import failover, read_only, sharing_overhead
 from bench.workloads.storage import backups, commits, footprint, space
 
@@ -20,6 +21,7 @@ ARGUMENTS = {
     read_only: ["--count", "1000", "--rounds", "1"],
     footprint: ["--rounds", "1"],
     frames: ["--count", "1000", "--rounds", "1"],
+    importing: ["--count", "1000", "--rounds", "1"],
     failover: ["--count", "1000", "--rounds", "1", "--seconds", "0.01"],
     threads: ["--count", "1000", "--rounds", "1"],
 }

@@ -68,7 +68,10 @@ class Column:
 
     def add_all(self, lines: Sequence[int], cells: Cells) -> None:
         is_text = not self._is_forced and 2 * self._texts > self.filled + _TEXTS_ENOUGH
-        self.filled += cells.filled()
+        filled = cells.filled()
+        self.filled += filled
+        if is_text:
+            self._texts += filled
         if is_text or not (others := cells.other_than(self._known)):
             return
         texts, known = cells.texts(), re.compile(self._known)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import io
 import os
 import re
@@ -83,6 +84,9 @@ def run(options: argparse.Namespace) -> int:
     check_minimum("--skip", options.skip, 0)
     reading = read_options(options)
     with ExitStack() as opened:
+        # The documents of a batch have no cycles, so collecting while they exist only costs time.
+        opened.callback(gc.set_threshold, *gc.get_threshold())
+        gc.set_threshold(100_000)
         is_folder = options.file != "-" and os.path.isdir(options.file)
         parts = parts_of(options.file) if is_folder else []
         path = parts[0].path if parts else options.file  # identifies the input for --auto-id
