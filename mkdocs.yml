@@ -111,6 +111,7 @@ nav:
           - guides/colonyos-scheduler.md
           - guides/storage-backends.md
   - Integrations:
+      - integrations/fastapi.md
       - integrations/celery.md
       - integrations/django.md
       - integrations/apscheduler.md

@@ -88,7 +88,15 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.transaction import Transaction
-    from velocity.py.api.typed import TypedCollection, TypedResult
+    from velocity.py.api.typed.collection import TypedCollection
+    from velocity.py.api.typed.documents import TypedTransaction
+    from velocity.py.api.typed.results import (
+        TypedCASResult,
+        TypedChangeEvent,
+        TypedResult,
+        TypedSearchHit,
+        TypedWatch,
+    )
     from velocity.py.backup.create import BackupReport
     from velocity.py.backup.repair import repair
     from velocity.py.backup.restore import restore
@@ -173,8 +181,13 @@ __all__ = [
     "TLSConfig",
     "TransactResult",
     "Transaction",
+    "TypedCASResult",
+    "TypedChangeEvent",
     "TypedCollection",
     "TypedResult",
+    "TypedSearchHit",
+    "TypedTransaction",
+    "TypedWatch",
     "UnavailableError",
     "UniqueError",
     "UsageWarning",
@@ -224,8 +237,13 @@ _MODULE_OF = {
     "TLSConfig": "config.tls",
     "TransactResult": "records.results",
     "Transaction": "api.transaction",
-    "TypedCollection": "api.typed",
-    "TypedResult": "api.typed",
+    "TypedCASResult": "api.typed.results",
+    "TypedChangeEvent": "api.typed.results",
+    "TypedCollection": "api.typed.collection",
+    "TypedResult": "api.typed.results",
+    "TypedSearchHit": "api.typed.results",
+    "TypedTransaction": "api.typed.documents",
+    "TypedWatch": "api.typed.results",
     "VerifyReport": "records.results",
     "Watch": "embedded.watch",
     "connect": "api.connect",

@@ -11,7 +11,7 @@ from velocity.py.aio.database import (
     verify,
 )
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
-from velocity.py.aio.typed import AsyncTypedCollection
+from velocity.py.aio.typed import AsyncTypedCollection, AsyncTypedTransaction, AsyncTypedWatch
 from velocity.py.aio.watch import AsyncWatch
 
 __all__ = [
@@ -22,6 +22,8 @@ __all__ = [
     "AsyncQueue",
     "AsyncTransaction",
     "AsyncTypedCollection",
+    "AsyncTypedTransaction",
+    "AsyncTypedWatch",
     "AsyncVelocityDB",
     "AsyncWatch",
     "connect",

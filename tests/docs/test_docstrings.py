@@ -199,7 +199,7 @@ def test_reference_hides_aliases():
         "velocity.py.api.memoize",
         "velocity.py.api.open",
         "velocity.py.api.transaction",
-        "velocity.py.api.typed",
+        "velocity.py.api.typed.collection",
         "velocity.py.schema.definition",
     ],
 )

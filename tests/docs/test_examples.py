@@ -21,6 +21,8 @@ NEEDED = {
     "docs/guides/dataframes.md": "pandas",
     "docs/guides/full-text-search.md": "tantivy",
     "docs/guides/multiple-processes.md": "flask",
+    "docs/guides/typed-collections.md": "pydantic",
+    "docs/integrations/fastapi.md": "fastapi",
     "docs/integrations/apscheduler.md": "apscheduler",
     "docs/integrations/huey.md": "huey",
     "docs/integrations/django.md": "django_tasks",

@@ -92,7 +92,7 @@ class _Converter:
                 return value
             items = [self.convert(item) for item in value]
             return value if all(map(_is, items, value)) else items
-        fields = _fields_of(value)
+        fields = fields_of(value)
         if fields is not None:
             return self._object(fields)
         converted = _scalar(value)
@@ -128,7 +128,7 @@ def _scalar(value: Any) -> Any:
     return converted if type(converted) in _NATIVE else value
 
 
-def _fields_of(value: Any) -> Mapping[str, Any] | None:
+def fields_of(value: Any) -> Mapping[str, Any] | None:
     """Return the fields of a dataclass, pydantic model or msgspec struct, else None."""
     kind = type(value)
     if dataclasses.is_dataclass(kind):

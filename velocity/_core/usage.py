@@ -69,6 +69,15 @@ def check_added(fields: Any) -> None:
         )
 
 
+def check_same_id(id: Any, own: str | None) -> None:
+    """Warn if an instance is written under another id than that of its id field."""
+    if own is not None and own != id:
+        _warn(
+            f"the instance is stored under the id {id!r:.80}, but its id field is {own!r:.80}. "
+            "Pass the instance alone to use its own id, or clear that field to store a copy"
+        )
+
+
 def check_outside_blocks(name: str, blocks: set[FrameType]) -> None:
     """Warn if a write to a collection is made within one of the frames, which each have an open
     transaction block. Otherwise the blocks belong to suspended coroutines or greenlets.

@@ -43,16 +43,40 @@ def test_database_has_each_collection_method(name):
         (Collection, velocity.aio.AsyncCollection),
         (VelocityDB, velocity.aio.AsyncVelocityDB),
         (Transaction, velocity.aio.AsyncTransaction),
+        (velocity.TypedCollection, velocity.aio.AsyncTypedCollection),
+        (velocity.TypedTransaction, velocity.aio.AsyncTypedTransaction),
     ],
 )
 def test_asyncio_has_each_method(kind, mirror):
-    for name in sorted(methods(kind) - {"memoize", "transaction"}):
+    for name in sorted(methods(kind) - {"memoize", "transaction", "in_transaction"}):
         method = getattr(mirror, name)
         is_async = inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method)
         assert is_async or name in ("watch", "cursor", "aggregate_cursor", "lock"), name
         own = list(method_signature(getattr(kind, name), first=("self",)).parameters)
         assert parameters(method) == own, name
         assert method.__name__ == name
+
+
+@pytest.mark.parametrize(
+    ("kind", "typed"),
+    [
+        (Collection, velocity.TypedCollection),
+        (velocity.aio.AsyncCollection, velocity.aio.AsyncTypedCollection),
+    ],
+)
+def test_typed_collection_has_each_member(kind, typed):
+    assert [name for name in dir(kind) if name[0] != "_" and not hasattr(typed, name)] == []
+    for name in sorted(methods(kind)):
+        expected = parameters(getattr(kind, name))
+        if name in ("add", "insert", "put", "replace"):
+            expected[expected.index("fields")] = "value"
+        assert parameters(getattr(typed, name)) == expected, name
+        assert not getattr(typed, name).__module__.startswith("collections"), name  # a mixin
+
+
+def test_typed_transaction_has_each_document_method():
+    others = {"commit", "rollback", "enqueue", "done"}
+    assert TRANSACTION - others - methods(velocity.TypedTransaction) == set()
 
 
 def test_help_shows_the_generated_methods():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -44,6 +45,22 @@ assert_type(list(users.find({"age": 3})), list[User])
 assert_type(list(users.values()), list[User])
 assert_type(jobs.get("x"), Optional[Job])
 assert_type(db.collection("users")["a"], Document)
+assert_type(db["users"].find()[0], Document)
+assert_type(db["users"].pop("a"), Document)
+assert_type(db.get(collection="users", id="a"), Optional[Document])
+assert_type(db.get("users", "a", 5), Document | int)
+assert_type(db.count(collection="users"), int)
+assert_type(db.transaction().get("users", "a"), Optional[Document])
+assert_type(db.create_collection("users"), velocity.Collection)
+assert_type(db.create_collection("users", type=User), velocity.TypedCollection[User])
+assert_type(users.find()[0], User)
+assert_type(users.pop("a", None), Optional[User])
+assert_type(users.compare_and_swap("a", value=User("Ann")).current_value, Optional[User])
+assert_type(users.search("Ann")[0].document, User)
+assert_type(next(users.watch()).document, Optional[User])
+assert_type(users.in_transaction(db.transaction()).get("a"), Optional[User])
+users.put_many({"a": User("Ann")})
+users.put_many([("a", User("Ann"))])
 
 stages = [{"$set": {"age": 4}}]
 low = [{"mark": {"$lt": 3}}]
@@ -79,8 +96,32 @@ async def main() -> None:
         assert_type([user async for user in users.scan("a")], list[User])
         assert_type(await (await db.collection("users")).get("a"), Optional[Document])
         plain = await db.collection("users")
+        made = await db.create_collection("users", type=User, id_field="name")
+        assert_type(made, velocity.aio.AsyncTypedCollection[User])
+        assert_type(await users.get("a", 5), User | int)
+        assert_type(await users.pop("a"), User)
+        assert_type(await users.popitem(), tuple[str, User])
+        assert_type(await users.values(), list[User])
+        assert_type(await users.add_many([User("Ann")]), list[str])
+        assert_type(await users.find_one_and_update({}, {}), Optional[User])
+        assert_type([user async for user in users.cursor()], list[User])
+        assert_type([event.document async for event in users.watch()], list[Optional[User]])
+        assert_type(await plain.values(), list[Document])
+        assert_type(await plain.get("a", 5), Document | int)
+        assert_type(await db.get(collection="users", id="a"), Optional[Document])
+        assert_type((await db.find(collection="users"))[0], Document)
+        async with db.transaction() as tx:
+            assert_type(await tx.get("users", "a"), Optional[Document])
+            assert_type(await users.in_transaction(tx).find_one(), Optional[User])
         """
-WRONG = 'await users.put("c", {"name": "Cy"})\n', '\n\nusers.put("c", {"name": "Cy"})\n'
+# Wrong lines, which continue PROGRAM, and a word of the error for each.
+WRONG = {
+    'await users.put("c", {"name": "Cy"})': "User",
+    "        await plain.find_one_and_update({}, {}, upsret=True)": "upsret",
+    'users.put("c", {"name": "Cy"})': "User",
+    'db["users"].find({}, sort=5)': '"sort"',
+    'velocity.open("data", storage_mode="fast")': "storage_mode",
+}
 CHECKERS = {"mypy": ["--config-file=", "--strict"], "pyright": ["--pythonpath", sys.executable]}
 
 
@@ -98,8 +139,7 @@ def test_typed_handles(checker, tmp_path):
 
     done = check(PROGRAM)
     assert done.returncode == 0, done.stdout
-    for line in WRONG:
-        done = check(PROGRAM + line)
-        assert done.returncode == 1 and '"User"' in done.stdout
-    done = check(PROGRAM + "await plain.find_one_and_update({}, {}, upsret=True)\n")
-    assert done.returncode == 1 and '"upsret"' in done.stdout
+    done = check(PROGRAM + "\n".join(WRONG) + "\n")
+    reports = re.split(r"program\.py:(?=\d)", done.stdout)
+    for number, word in enumerate(WRONG.values(), PROGRAM.count("\n") + 1):
+        assert any(each.startswith(f"{number}:") and word in each for each in reports), done.stdout

@@ -15,12 +15,13 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping
 from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 from velocity._core.engine import close_block, open_block
 from velocity._core.errors import ConflictError
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.loop_pool import LoopPools
+from velocity.py.aio.overloads import Get, GetByName, GetInTransaction, Pop, PopByName
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
 from velocity.py.aio.runners import collection_runner, database_runner
 from velocity.py.aio.typed import AsyncTypedCollection
@@ -48,6 +49,8 @@ from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
+from velocity.py.api.typed.collection import TypedCollection
+from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -101,7 +104,7 @@ class AsyncCollection(AsyncWrapper[Collection]):
     def __aiter__(self) -> AsyncIterator[str]:
         return streamed(iter(self._sync), self._runner)
 
-    get = reads(Collection.get)
+    get = cast(Get, reads(Collection.get))
     """Return a document by its id. See `Collection.get`."""
     get_many = tries(Collection.get_many)
     """Return several documents by their ids. See `Collection.get_many`."""
@@ -161,7 +164,7 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Return a list of the documents. See `Collection.values`."""
     items = lists(Collection.items)
     """Return a list of the `(id, document)` pairs. See `Collection.items`."""
-    pop = writes(Collection.pop)
+    pop = cast(Pop, writes(Collection.pop))
     """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = waits(Collection.popitem)
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
@@ -221,7 +224,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     """Apply all writes atomically. See `Transaction.commit`."""
     rollback = reads(Transaction.rollback)
     """Discard all writes. See `Transaction.rollback`."""
-    get = reads(Transaction.get)
+    get = cast(GetInTransaction, reads(Transaction.get))
     """Return a document by its id. See `Transaction.get`."""
     get_many = waits(Transaction.get_many)
     """Return several documents by their ids. See `Transaction.get_many`."""
@@ -358,18 +361,30 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     @overload
     async def collection(self, name: str, type: None = None) -> AsyncCollection: ...
     @overload
-    async def collection(self, name: str, type: type[T]) -> AsyncTypedCollection[T]: ...
-    async def collection(self, name: str, type: Any = None) -> Any:
+    async def collection(
+        self,
+        name: str,
+        type: type[T],
+        *,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> AsyncTypedCollection[T]: ...
+    async def collection(
+        self,
+        name: str,
+        type: Any = None,
+        *,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> Any:
         """Return an existing collection, typed if `type` is given. See `VelocityDB.collection`."""
         find: Any = self._sync.collection
+        fields = given({"id_field": id_field, "version_field": version_field})
         if self._runner.reads_may_wait:  # a node may have to contact its peers
-            found = await self._runner.wait(find, name, type)
-        else:
-            found = find(name, type)
-        if type is None:
-            return self._handle(found)
-        return AsyncTypedCollection(found, self._runner, self._handle(found.untyped))
+            return self._wrapped(await self._runner.wait(find, name, type, **fields))
+        return self._wrapped(find(name, type, **fields))
 
+    @overload
     async def create_collection(
         self,
         name: str,
@@ -378,17 +393,52 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-    ) -> AsyncCollection:
+        type: None = None,
+    ) -> AsyncCollection: ...
+    @overload
+    async def create_collection(
+        self,
+        name: str,
+        schema: Schema | Mapping[str, Any] | None = None,
+        *,
+        consistency: Consistency | str | None = None,
+        if_not_exists: bool = False,
+        shard: bool = True,
+        type: type[T],
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> AsyncTypedCollection[T]: ...
+    async def create_collection(
+        self,
+        name: str,
+        schema: Schema | Mapping[str, Any] | None = None,
+        *,
+        consistency: Consistency | str | None = None,
+        if_not_exists: bool = False,
+        shard: bool = True,
+        type: Any = None,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> Any:
         """Create a collection and return it. See `VelocityDB.create_collection`."""
+        create: Any = self._sync.create_collection
         made = await self._runner.wait(
-            self._sync.create_collection,
+            create,
             name,
             schema,
             consistency=consistency,
             if_not_exists=if_not_exists,
             shard=shard,
+            type=type,
+            id_field=id_field,
+            version_field=version_field,
         )
-        return self._handle(made)
+        return self._wrapped(made)
+
+    def _wrapped(self, found: Collection | TypedCollection[Any]) -> Any:
+        if isinstance(found, TypedCollection):
+            return AsyncTypedCollection(found, self._handle(found.untyped))
+        return self._handle(found)
 
     def transaction(self) -> AsyncTransaction:
         """Begin a serializable transaction, for use in an `async with` block, without `await`."""
@@ -473,7 +523,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     metrics = reads(VelocityDB.metrics)
     """Return a collector of Prometheus metrics. See `VelocityDB.metrics`."""
 
-    get = by_name(reads(VelocityDB.get))
+    get = cast(GetByName, by_name(reads(cast(Any, VelocityDB.get))))
     """Return a document by its id. See `Collection.get`."""
     get_many = by_name(waits(VelocityDB.get_many))
     """Return several documents by their ids. See `Collection.get_many`."""
@@ -535,7 +585,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return a list of the documents. See `Collection.values`."""
     items = lists(VelocityDB.items)
     """Return a list of the `(id, document)` pairs. See `Collection.items`."""
-    pop = by_name(writes(VelocityDB.pop))
+    pop = cast(PopByName, by_name(writes(cast(Any, VelocityDB.pop))))
     """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = by_name(waits(VelocityDB.popitem))
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""

@@ -1,138 +1,344 @@
-"""AsyncTypedCollection: TypedCollection with coroutines."""
+"""Typed collections with coroutines.
+
+Most methods let the synchronous method plan its one untyped call, and await that on the untyped
+wrapper. The writes that return a document take several calls, and run inline or in a thread.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import copy
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
-from velocity.py.aio.arguments import ITEMS_MAX
-from velocity.py.aio.wrappers import Async, AsyncWrapper, copy_metadata, cursors, scans, streamed
-from velocity.py.api.methods import METHODS
-from velocity.py.api.typed import TypedCollection
-from velocity.py.runtime.runner import Runner
+from velocity._core.document import Document
+from velocity._core.engine import QueryResult, WouldBlock, check_write
+from velocity._core.limits import Limits
+from velocity._core.usage import forwarder
+from velocity.py.aio.arguments import ITEMS_MAX, are_small
+from velocity.py.aio.claims import uninterrupted_claim
+from velocity.py.aio.watch import AsyncWatch
+from velocity.py.aio.wrappers import (
+    Async,
+    AsyncWrapper,
+    copy_metadata,
+    cursors,
+    scans,
+    streamed,
+    waits,
+)
+from velocity.py.api.collection import REQUIRED, Filter, Level
+from velocity.py.api.typed.collection import TypedCollection
+from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
+from velocity.py.api.typed.results import TypedChangeEvent
+from velocity.py.api.usage import check_arguments
 
 if TYPE_CHECKING:
-    from velocity.py.aio.database import AsyncCollection
+    from velocity.py.aio.database import AsyncCollection, AsyncTransaction
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.enums import Consistency
+    from velocity.py.records.index_info import IndexInfo
+    from velocity.py.runtime.runner import Runner
+    from velocity.py.schema.definition import Schema
 
+D = TypeVar("D")
 P = ParamSpec("P")
 R = TypeVar("R")
 S = TypeVar("S")
+Sync = TypeVar("Sync", bound=TypedDocuments[Any], covariant=True)
 T = TypeVar("T")
 
 
-class _UntypedCall(BaseException):
-    """The name, the arguments and the keyword arguments of a call of the untyped collection."""
+def _plan(name: str, convert: Any, /, *args: Any, **options: Any) -> tuple[Any, ...]:
+    """Replaces TypedDocuments._call."""
+    return name, convert, args, given(options)
 
 
-class _Recorder:
-    """Stands in for the untyped collection: each method raises _UntypedCall."""
+def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
+    """Wrap a method that makes one untyped call."""
+    name = method.__name__
 
-    def __init__(self, name: str) -> None:
-        self.name = name
-
-    def __getattr__(self, name: str) -> Callable[..., NoReturn]:
-        method = self.__dict__[name] = partial(self._record, name)
-        return method
-
-    @staticmethod
-    def _record(name: str, /, *args: Any, **kwargs: Any) -> NoReturn:
-        raise _UntypedCall(name, args, kwargs)
-
-
-def _forwards(
-    method: Callable[Concatenate[S, P], R], convert: Callable[[Any, Any], Any] | None = None
-) -> Async[S, P, R]:
-    """Await the untyped call that a typed method makes, and convert its result."""
-    name, returns_many = method.__name__, method.__name__ in ("find", "get_many")
-
+    @forwarder
     async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
-        timeout = kwargs.pop("timeout", None) if METHODS[name].bounded else None
-        try:
-            getattr(self._recording, name)(*args, **kwargs)
-        except _UntypedCall as recorded:
-            verb, converted, options = recorded.args
-        if timeout is not None:
-            options["timeout"] = timeout
-        result = await getattr(self.untyped, verb)(*converted, **options)
-        if convert is None:
-            return result
-        if returns_many and len(result) > ITEMS_MAX:
-            return await self._runner.wait(convert, self._sync, result)
-        return convert(self._sync, result)
+        return await self._forward(name, *args, **kwargs)
 
     copy_metadata(call, method)
     return call
 
 
-def _convert_each(typed: TypedCollection[T], documents: list[Any]) -> list[T | None]:
-    return [typed._convert_optional(each) for each in documents]
+def _claims(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
+    """Wrap a write that returns a document."""
+    name = method.__name__
+
+    @forwarder
+    async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
+        return await self._claim(name, *args, **kwargs)
+
+    copy_metadata(call, method)
+    return call
 
 
-class AsyncTypedCollection(AsyncWrapper[TypedCollection[T]], Generic[T]):
+class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
+    """The methods that a collection and a transaction have in common."""
+
+    __slots__ = ("_planner", "type")
+
+    def __init__(self, sync: Sync, runner: Runner) -> None:
+        super().__init__(sync, runner)
+        self.type: type[T] = sync.type
+        self._planner: Any = copy.copy(sync)
+        vars(self._planner)["_call"] = _plan
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        """Return the untyped method of this name."""
+        raise NotImplementedError
+
+    @forwarder
+    async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
+        result = await self._method(verb)(*arguments, **options)
+        if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
+            return await self._runner.wait(convert, result)
+        return convert(result)
+
+    @overload
+    async def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
+    @overload
+    async def get(self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
+    async def get(self, id: Id, default: Any = None, *, consistency: Level = None) -> Any:
+        """Return the instance with this id, or `default`. See `TypedCollection.get`."""
+        return await self._forward("get", id, default, consistency=consistency)
+
+    get_many = _forwards(TypedDocuments[T].get_many)
+    """Return several instances by their ids. See `TypedCollection.get_many`."""
+    add = _forwards(TypedDocuments[T].add)
+    """Insert an instance and return its id. See `TypedCollection.add`."""
+    insert = _forwards(TypedDocuments[T].insert)
+    """Insert a new document. See `TypedCollection.insert`."""
+    put = _forwards(TypedDocuments[T].put)
+    """Insert or replace a document. See `TypedCollection.put`."""
+    replace = _forwards(TypedDocuments[T].replace)
+    """Replace an existing document. See `TypedCollection.replace`."""
+    update = _forwards(TypedDocuments[T].update)
+    """Change fields of a document. See `TypedCollection.update`."""
+    delete = _forwards(TypedDocuments[T].delete)
+    """Delete a document. See `TypedCollection.delete`."""
+    compare_and_swap = _forwards(TypedDocuments[T].compare_and_swap)
+    """Write a document if it is as expected. See `TypedCollection.compare_and_swap`."""
+    scan = scans(TypedDocuments[T].scan)
+    """Iterate over instances in id order with `async for`. See `TypedCollection.scan`."""
+    find = _forwards(TypedDocuments[T].find)
+    """Return the instances that match a filter. See `TypedCollection.find`."""
+    find_one = _forwards(TypedDocuments[T].find_one)
+    """Return the first matching instance, or None. See `TypedCollection.find_one`."""
+    count = _forwards(TypedDocuments[T].count)
+    """Count the documents that match a filter. See `TypedCollection.count`."""
+
+
+class AsyncTypedTransaction(AsyncTypedDocuments[TypedTransaction[T], T]):
+    """The asyncio version of `TypedTransaction`, from `AsyncTypedCollection.in_transaction`."""
+
+    __slots__ = ("_transaction",)
+
+    def __init__(self, sync: TypedTransaction[T], transaction: AsyncTransaction) -> None:
+        super().__init__(sync, transaction._runner)
+        self._transaction = transaction
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        return partial(getattr(self._transaction, name), self._sync._name)
+
+    async def contains(self, id: Id) -> bool:
+        """Return True if the document exists. See `Transaction.contains`."""
+        return bool(await self._forward("contains", id))
+
+
+class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
+    """An `AsyncWatch` that yields `TypedChangeEvent` objects, from `AsyncTypedCollection.watch`."""
+
+    def __init__(self, watch: AsyncWatch, convert: Callable[[Document], T]) -> None:
+        self._watch, self._convert = watch, convert
+
+    async def __aenter__(self) -> AsyncTypedWatch[T]:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def __anext__(self) -> TypedChangeEvent[T]:
+        return TypedChangeEvent._of(await anext(self._watch), self._convert)
+
+    @property
+    def closed(self) -> bool:
+        """Whether the change stream has been closed."""
+        return self._watch.closed
+
+    async def next(self, timeout: float | None = None) -> TypedChangeEvent[T] | None:
+        """Wait for the next event and return it. See `AsyncWatch.next`."""
+        event = await self._watch.next(timeout)
+        return None if event is None else TypedChangeEvent._of(event, self._convert)
+
+    async def close(self) -> None:
+        """Close the change stream, even while another task waits. Calling it again does nothing."""
+        await self._watch.close()
+
+
+class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
     """The asyncio version of `TypedCollection`.
 
-    Get one with `await db.collection(name, type=...)`. It is not a mapping, but `async for` yields
-    its ids.
+    Get one with `await db.collection(name, type=...)` or `await db.create_collection(name,
+    type=...)`. It is not a mapping, but `async for` yields its ids.
 
     Attributes:
-        untyped: The underlying `AsyncCollection`, for all other methods and for access to a
-            document's id, version and timestamps.
+        untyped: The underlying `AsyncCollection`.
         type: The type of the instances.
     """
 
-    __slots__ = ("_recording", "type", "untyped")
+    __slots__ = ("_inline", "untyped")
 
-    def __init__(self, sync: TypedCollection[T], runner: Runner, untyped: AsyncCollection) -> None:
-        super().__init__(sync, runner)
+    def __init__(self, sync: TypedCollection[T], untyped: AsyncCollection) -> None:
+        super().__init__(sync, untyped._runner)
         self.untyped = untyped
-        self.type = sync.type
-        recording: Any = copy.copy(sync)
-        recording.untyped = recording._writer = _Recorder(untyped.name)
-        self._recording = recording
+        self._inline = copy.copy(sync)
+        self._inline.untyped = untyped._runner.inline
 
     def __repr__(self) -> str:
-        return f"<velocity.aio.AsyncTypedCollection {self._sync!r}>"
+        return f"<velocity.aio.AsyncTypedCollection {self.name!r} of {self.type.__name__}>"
 
     def __aiter__(self) -> AsyncIterator[str]:
         return streamed(iter(self._sync), self._runner)
 
-    get = _forwards(TypedCollection[T].get, TypedCollection._convert_optional)
-    """Return a document by its id. See `TypedCollection.get`."""
-    get_many = _forwards(TypedCollection[T].get_many, _convert_each)
-    """Return several documents by their ids. See `TypedCollection.get_many`."""
-    insert = _forwards(TypedCollection[T].insert)
-    """Insert a new document. See `TypedCollection.insert`."""
-    add = _forwards(TypedCollection[T].add)
-    """Insert a document under a generated id. See `TypedCollection.add`."""
-    put = _forwards(TypedCollection[T].put)
-    """Insert or replace a document. See `TypedCollection.put`."""
-    replace = _forwards(TypedCollection[T].replace)
-    """Replace all fields of an existing document. See `TypedCollection.replace`."""
-    update = _forwards(TypedCollection[T].update)
-    """Change fields of an existing document. See `TypedCollection.update`."""
-    delete = _forwards(TypedCollection[T].delete)
-    """Delete a document. See `TypedCollection.delete`."""
+    def _method(self, name: str) -> Callable[..., Any]:
+        method: Callable[..., Any] = getattr(self.untyped, name)
+        return method
+
+    @forwarder
+    async def _claim(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        """Like the wrapper `claims`: a cancelled task still gets the document that it has taken."""
+        runner, collection = self._runner, self._sync.untyped
+        is_local = runner.inline is not None and not collection._intercepts
+        if is_local and name != "popitem" and are_small([*args, *kwargs.values()]):
+            runner.calls_left -= 1
+            if runner.calls_left <= 0 and runner.must_yield():
+                await asyncio.sleep(0)
+            try:
+                return getattr(self._inline, name)(*args, **kwargs)
+            except WouldBlock:
+                pass
+        else:
+            check_write(collection)
+            check_arguments(name, args, kwargs)
+        limits = Limits(kwargs.pop("timeout", None))
+        claim = partial(runner.wait, limits.run, getattr(self._sync, name), *args, **kwargs)
+        # An interrupted call to a server would have an unknown outcome.
+        return await uninterrupted_claim(claim, limits.cancel if is_local else int)
+
+    def in_transaction(self, transaction: AsyncTransaction) -> AsyncTypedTransaction[T]:
+        """Return a handle for a transaction. See `TypedCollection.in_transaction`."""
+        return AsyncTypedTransaction(self._sync.in_transaction(transaction._sync), transaction)
+
+    @property
+    def name(self) -> str:
+        """The collection's name."""
+        return self._sync.name
+
+    @property
+    def level(self) -> int:
+        """The consistency level as a number. See `Collection.level`."""
+        return self._sync.level
+
+    @property
+    def consistency(self) -> Consistency:
+        """The collection's consistency level. See `Collection.consistency`."""
+        return self._sync.consistency
+
+    @property
+    def change_count(self) -> int:
+        """A counter that increases with every change to this collection."""
+        return self._sync.change_count
+
+    @property
+    def schema(self) -> Schema | None:
+        """A copy of the collection's schema, or None. Use `evolve` to change it."""
+        return self._sync.schema
+
+    async def indexes(self) -> list[IndexInfo]:
+        """Return the collection's indexes, in the order in which they were created."""
+        return await self.untyped.indexes()
+
+    async def keys(self) -> list[str]:
+        """Return a list of the ids, in id order."""
+        return await self._runner.wait(lambda: list(self._sync.keys()))
+
+    async def values(self) -> list[T]:
+        """Return a list of the instances, in id order."""
+        return await self._runner.wait(lambda: list(self._sync.values()))
+
+    async def items(self) -> list[tuple[str, T]]:
+        """Return a list of the `(id, instance)` pairs, in id order."""
+        return await self._runner.wait(lambda: list(self._sync.items()))
+
+    @overload
+    async def pop(self, id: Id) -> T: ...
+    @overload
+    async def pop(self, id: Id, default: D) -> T | D: ...
+    @forwarder
+    async def pop(self, id: Id, default: Any = REQUIRED) -> Any:
+        """Atomically delete a document and return its instance. See `TypedCollection.pop`."""
+        return await self._claim("pop", id, default)
+
+    def watch(
+        self, filter: Filter = None, since: int | ChangeEvent | TypedChangeEvent[T] | None = None
+    ) -> AsyncTypedWatch[T]:
+        """Open a change stream whose events have instances. See `TypedCollection.watch`."""
+        _, _, arguments, _ = self._planner.watch(filter, since)
+        return AsyncTypedWatch(self.untyped.watch(*arguments), self._sync._convert)
+
+    evolve = waits(TypedCollection[T].evolve)
+    """Change the collection's schema. See `TypedCollection.evolve`."""
+    create_index = waits(TypedCollection[T].create_index)
+    """Build an index on one or more fields. See `TypedCollection.create_index`."""
+    drop_index = _forwards(TypedCollection[T].drop_index)
+    """Drop an index. See `TypedCollection.drop_index`."""
+    add_many = _forwards(TypedCollection[T].add_many)
+    """Insert several instances atomically. See `TypedCollection.add_many`."""
     insert_many = _forwards(TypedCollection[T].insert_many)
     """Insert several documents atomically. See `TypedCollection.insert_many`."""
     put_many = _forwards(TypedCollection[T].put_many)
     """Insert or replace several documents atomically. See `TypedCollection.put_many`."""
-    scan = scans(TypedCollection[T].scan)
-    """Iterate over documents in id order with `async for`. See `TypedCollection.scan`."""
-    find = _forwards(TypedCollection[T].find, TypedCollection._result)
-    """Return the documents that match a filter. See `TypedCollection.find`."""
+    delete_many = _forwards(TypedCollection[T].delete_many)
+    """Delete several documents atomically. See `TypedCollection.delete_many`."""
+    popitem = _claims(TypedCollection[T].popitem)
+    """Atomically delete and return an arbitrary document. See `TypedCollection.popitem`."""
+    setdefault = _forwards(TypedCollection[T].setdefault)
+    """Return an instance, inserting it if it is missing. See `TypedCollection.setdefault`."""
+    clear = _forwards(TypedCollection[T].clear)
+    """Delete all documents. See `TypedCollection.clear`."""
     cursor = cursors(TypedCollection[T].cursor)
     """Iterate over the matches of a filter with `async for`. See `TypedCollection.cursor`."""
-    find_one = _forwards(TypedCollection[T].find_one, TypedCollection._convert_optional)
-    """Return the first matching document, or None. See `TypedCollection.find_one`."""
-    find_one_and_update = _forwards(
-        TypedCollection[T].find_one_and_update, TypedCollection._convert_optional
-    )
+    distinct = _forwards(TypedCollection[T].distinct)
+    """Return the distinct values of a field. See `TypedCollection.distinct`."""
+    aggregate = _forwards(TypedCollection[T].aggregate)
+    """Run an aggregation pipeline. See `TypedCollection.aggregate`."""
+    aggregate_cursor = cursors(TypedCollection[T].aggregate_cursor)
+    """Iterate over a pipeline's results. See `TypedCollection.aggregate_cursor`."""
+    explain = _forwards(TypedCollection[T].explain)
+    """Run a query and report its plan. See `TypedCollection.explain`."""
+    search = _forwards(TypedCollection[T].search)
+    """Run a full-text search. See `TypedCollection.search`."""
+    find_one_and_update = _claims(TypedCollection[T].find_one_and_update)
     """Atomically update and return the first match. See `TypedCollection.find_one_and_update`."""
-    find_one_and_delete = _forwards(
-        TypedCollection[T].find_one_and_delete, TypedCollection._convert_optional
-    )
+    find_one_and_delete = _claims(TypedCollection[T].find_one_and_delete)
     """Atomically delete and return the first match. See `TypedCollection.find_one_and_delete`."""
-    count = _forwards(TypedCollection[T].count)
-    """Count the documents that match a filter. See `TypedCollection.count`."""
+    update_where = _forwards(TypedCollection[T].update_where)
+    """Atomically update all matching documents. See `TypedCollection.update_where`."""
+    delete_where = _forwards(TypedCollection[T].delete_where)
+    """Atomically delete all matching documents. See `TypedCollection.delete_where`."""
+    column = _forwards(TypedCollection[T].column)
+    """Return one field as a NumPy array. See `TypedCollection.column`."""
+    to_arrow = _forwards(TypedCollection[T].to_arrow)
+    """Return documents as a `pyarrow.Table`. See `TypedCollection.to_arrow`."""
+    to_pandas = _forwards(TypedCollection[T].to_pandas)
+    """Return documents as a `pandas.DataFrame`. See `TypedCollection.to_pandas`."""
+    put_arrow = _forwards(TypedCollection[T].put_arrow)
+    """Store one document for each row of a table. See `TypedCollection.put_arrow`."""

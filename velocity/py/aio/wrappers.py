@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 from asyncio import sleep
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
@@ -27,7 +27,7 @@ from velocity.py.api.call_forms import is_plain
 from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
-from velocity.py.api.signatures import method_signature
+from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.usage import check_arguments
 from velocity.py.embedded.watch import Watch
 from velocity.py.runtime.runner import Runner
@@ -170,12 +170,14 @@ def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return call
 
 
-def by_name(general: Async[S, P, T]) -> Async[S, P, T]:
+def by_name(
+    general: Callable[Concatenate[Any, str, P], Coroutine[Any, Any, T]],
+) -> ByName[P, Coroutine[Any, Any, T]]:
     """Run a database's method on the named collection's wrapper, if that is known to be current."""
     name = general.__name__
 
     @forwarder
-    async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call(self: Any, /, *args: Any, **kwargs: Any) -> T:
         known = self._known(args[0]) if args else None
         if known is None or not await known._runner.is_current():
             return await general(self, *args, **kwargs)
@@ -183,16 +185,16 @@ def by_name(general: Async[S, P, T]) -> Async[S, P, T]:
         return result
 
     copy_metadata(call, general)
-    return call
+    return call  # type: ignore[return-value]  # the bound method has this type
 
 
 def lists(
-    method: Callable[Concatenate[S, P], Any],
-) -> Async[S, P, list[Any]]:
+    method: Callable[Concatenate[S, P], Iterable[T]],
+) -> Async[S, P, list[T]]:
     """Wrap a method that returns a view, reading the view into a list."""
 
-    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> list[Any]:
-        def read() -> list[Any]:
+    async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> list[T]:
+        def read() -> list[T]:
             return list(_bound_method(self, method)(*args, **kwargs))
 
         return await self._runner.wait(read)

@@ -56,6 +56,7 @@ from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded.indexes import IndexFields, index_definition
 from velocity.py.language.arguments import (
     Sort,
+    SortOrder,
     checked_count,
     checked_filter,
     has_operators,
@@ -584,6 +585,10 @@ class Collection(MutableMapping[str, Any]):
         """Return a view of the `(id, document)` pairs, in id order."""
         return _Items(self)
 
+    @overload
+    def pop(self, id: str) -> Document: ...
+    @overload
+    def pop(self, id: str, default: T) -> Document | T: ...
     @intercepted
     def pop(self, id: str, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return it.
@@ -684,7 +689,7 @@ class Collection(MutableMapping[str, Any]):
     def find(
         self,
         filter: Filter = None,
-        sort: Any = None,
+        sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
@@ -732,7 +737,7 @@ class Collection(MutableMapping[str, Any]):
     def find_one(
         self,
         filter: Filter = None,
-        sort: Any = None,
+        sort: SortOrder = None,
         *,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
@@ -830,7 +835,7 @@ class Collection(MutableMapping[str, Any]):
     def cursor(
         self,
         filter: Filter = None,
-        sort: Any = None,
+        sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
@@ -894,7 +899,7 @@ class Collection(MutableMapping[str, Any]):
     def explain(
         self,
         filter: Filter = None,
-        sort: str | Sequence[Any] | None = None,
+        sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         *,
@@ -996,7 +1001,7 @@ class Collection(MutableMapping[str, Any]):
         self,
         filter: Filter,
         update: Mapping[str, Any] | Objects,
-        sort: Any = None,
+        sort: SortOrder = None,
         upsert: bool = False,
         return_new: bool = True,
         *,
@@ -1052,7 +1057,7 @@ class Collection(MutableMapping[str, Any]):
     def find_one_and_delete(
         self,
         filter: Filter,
-        sort: Any = None,
+        sort: SortOrder = None,
         *,
         fields: Iterable[str] | None = None,
         consistency: Level = None,

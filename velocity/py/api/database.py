@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
 
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
@@ -37,7 +37,7 @@ from velocity.py.api.local_backends import backend_for_config
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
-from velocity.py.api.signatures import method_signature
+from velocity.py.api.signatures import GetByName, NamedMethod, PopByName, method_signature
 from velocity.py.api.tracing import Tracer
 from velocity.py.api.transaction import DirectTransaction, Transaction
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.channel import Channel
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
-    from velocity.py.api.typed import TypedCollection
+    from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.backup.create import BackupReport
     from velocity.py.monitoring.metrics import Metrics
     from velocity.py.records.index_info import IndexInfo
@@ -66,9 +66,7 @@ SUGGESTIONS_MAX = 100  # with more collections than this, a failed lookup sugges
 _CREATE_ADVICE = ". Create it with "  # in the error of a backend for a missing collection
 
 
-def _by_name(
-    method: Callable[Concatenate[Collection, P], T],
-) -> Callable[Concatenate[VelocityDB, str, P], T]:
+def _by_name(method: Callable[Concatenate[Collection, P], T]) -> NamedMethod[VelocityDB, P, T]:
     """Wrap a method of Collection as a database method that takes the collection's name first."""
     name = method.__name__
 
@@ -83,7 +81,7 @@ def _by_name(
     call.__signature__ = method_signature(  # type: ignore[attr-defined]
         method, first=("self", "collection")
     )
-    return call  # type: ignore[return-value]  # Concatenate cannot express keyword arguments
+    return call  # type: ignore[return-value]
 
 
 class VelocityDB:
@@ -201,6 +199,30 @@ class VelocityDB:
 
     # --- collections ---
 
+    @overload
+    def create_collection(
+        self,
+        name: str,
+        schema: Schema | Mapping[str, Any] | None = None,
+        *,
+        consistency: Consistency | str | None = None,
+        if_not_exists: bool = False,
+        shard: bool = True,
+        type: None = None,
+    ) -> Collection: ...
+    @overload
+    def create_collection(
+        self,
+        name: str,
+        schema: Schema | Mapping[str, Any] | None = None,
+        *,
+        consistency: Consistency | str | None = None,
+        if_not_exists: bool = False,
+        shard: bool = True,
+        type: type[T],
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> TypedCollection[T]: ...
     @intercepted
     def create_collection(
         self,
@@ -210,7 +232,10 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-    ) -> Collection:
+        type: Any = None,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> Any:
         """Create a collection and return it.
 
         Args:
@@ -223,6 +248,10 @@ class VelocityDB:
             if_not_exists: Return the collection if it already exists, instead of raising an error.
             shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
                 one, which suits queues. It cannot be changed later, and other backends ignore it.
+            type: Return a `TypedCollection` of this class, as `collection` does. The class is not
+                stored, and implies no schema.
+            id_field: The class's id field, as for `collection`.
+            version_field: The class's version field, as for `collection`.
 
         Raises:
             DuplicateKeyError: The collection exists, and `if_not_exists` is False.
@@ -230,6 +259,7 @@ class VelocityDB:
                 existing collection.
             ConsistencyError: `consistency` differs from the level of the existing collection.
         """
+        typed = self._typing(type, id_field, version_field)
         requested = None
         if schema is not None:
             from velocity.py.schema.definition import schema_of
@@ -241,7 +271,7 @@ class VelocityDB:
         if create(name, requested, level):
             with finishing("The collection was created"):
                 self._refresh_handle(name)
-                return self.collection(name)
+                return typed(self.collection(name))
         if not if_not_exists:
             raise DuplicateKeyError(
                 f"collection {name!r} already exists. Pass if_not_exists=True to reuse it"
@@ -257,19 +287,49 @@ class VelocityDB:
                 f"collection {name!r} already exists with a different schema. "
                 "Use evolve() to change it"
             )
-        return self.collection(name)
+        return typed(self.collection(name))
+
+    def _typing(self, model: Any, id_field: Any, version_field: Any) -> Callable[[Collection], Any]:
+        """Check these arguments, and return a function that applies them to a handle."""
+        if model is None:
+            if id_field is not None or version_field is not None:
+                raise SchemaError("id_field and version_field require type")
+            return lambda handle: handle
+        from velocity.py.api.typed.collection import TypedCollection
+        from velocity.py.schema.binding import binding_of
+
+        binding = binding_of(model, id_field, version_field, self._backend.default)
+        return lambda handle: TypedCollection(handle, binding)
 
     @overload
     def collection(self, name: str, type: None = None) -> Collection: ...
     @overload
-    def collection(self, name: str, type: type[T]) -> TypedCollection[T]: ...
-    def collection(self, name: str, type: Any = None) -> Any:
+    def collection(
+        self,
+        name: str,
+        type: type[T],
+        *,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> TypedCollection[T]: ...
+    def collection(
+        self,
+        name: str,
+        type: Any = None,
+        *,
+        id_field: str | None = None,
+        version_field: str | None = None,
+    ) -> Any:
         """Return an existing collection. `db[name]` is short for `db.collection(name)`.
 
         Args:
             name: The name of the collection.
             type: A dataclass, Pydantic model, msgspec `Struct` or `TypedDict` to use for the
                 documents.
+            id_field: The attribute of `type` that holds the document's id. By default, that with
+                the name or alias `_id`, if there is one.
+            version_field: The attribute that reads set to the document's version. By default, that
+                with the name or alias `_version`, if there is one.
 
         Returns:
             A `Collection`, or a `TypedCollection` if `type` is given.
@@ -280,11 +340,9 @@ class VelocityDB:
         handle = self._handles.get(name) if isinstance(name, str) else None
         if handle is None or handle._stale:
             handle = self._refresh_handle(name)
-        if type is None:
+        if type is None and id_field is None and version_field is None:
             return handle
-        from velocity.py.api.typed import TypedCollection
-
-        return TypedCollection(handle, type)
+        return self._typing(type, id_field, version_field)(handle)
 
     def __getitem__(self, name: str) -> Collection:
         return self.collection(name)
@@ -663,7 +721,7 @@ class VelocityDB:
 
     # --- the methods of Collection ---
 
-    get = _by_name(Collection.get)
+    get = cast(GetByName, _by_name(Collection.get))
     """Return a document by its id. See `Collection.get`."""
     get_many = _by_name(Collection.get_many)
     """Return several documents by their ids. See `Collection.get_many`."""
@@ -721,7 +779,7 @@ class VelocityDB:
     """Return a view of the documents. See `Collection.values`."""
     items = _by_name(Collection.items)
     """Return a view of the `(id, document)` pairs. See `Collection.items`."""
-    pop = _by_name(Collection.pop)
+    pop = cast(PopByName, _by_name(Collection.pop))
     """Atomically delete a document and return it. See `Collection.pop`."""
     popitem = _by_name(Collection.popitem)
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""

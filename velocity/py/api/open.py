@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, Config
-from velocity.py.records.enums import Consistency, StorageMode
+from velocity.py.records.enums import Consistency, ModeName, StorageMode
 
 if TYPE_CHECKING:
     from velocity.py.config.access import Grant
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def open(
     data_dir: str | bytes | os.PathLike[str] | None = None,
     *,
-    storage_mode: StorageMode | str = _BY_DIRECTORY,
+    storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
     default_consistency: Consistency | str = Consistency.LOCAL,
     cache_size: float | str = CACHE_SIZE,
     max_memory: int | str | None = None,

@@ -1,10 +1,57 @@
-"""Builds signatures for methods that delegate to other methods."""
+"""The signatures of methods that delegate to other methods, for `help` and type checkers."""
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
+
+if TYPE_CHECKING:
+    from velocity._core.document import Document
+    from velocity.py.api.collection import Level
+
+D = TypeVar("D")
+P = ParamSpec("P")
+R = TypeVar("R", covariant=True)
+S = TypeVar("S")
+
+
+class ByName(Protocol[P, R]):
+    """A bound method whose first argument, a collection's name, may be given as a keyword."""
+
+    def __call__(self, collection: str, *args: P.args, **kwargs: P.kwargs) -> R: ...
+
+
+class NamedMethod(Generic[S, P, R]):
+    """The function of such a method in the class S. Only type checkers use this class."""
+
+    @overload
+    def __get__(self, of: None, owner: Any) -> Callable[Concatenate[S, str, P], R]: ...
+    @overload
+    def __get__(self, of: S, owner: Any) -> ByName[P, R]: ...
+    def __get__(self, of: Any, owner: Any) -> Any:
+        raise NotImplementedError
+
+
+# A ParamSpec captures only the first overload of a method.
+
+
+class GetByName(Protocol):
+    @overload
+    def __call__(
+        self, collection: str, id: str, default: None = None, *, consistency: Level = None
+    ) -> Document | None: ...
+    @overload
+    def __call__(
+        self, collection: str, id: str, default: D, *, consistency: Level = None
+    ) -> Document | D: ...
+
+
+class PopByName(Protocol):
+    @overload
+    def __call__(self, collection: str, id: str) -> Document: ...
+    @overload
+    def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
 
 
 def method_signature(method: Callable[..., Any], first: tuple[str, ...]) -> inspect.Signature:

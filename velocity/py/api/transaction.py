@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -45,7 +45,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
 from velocity.py.api.swap import Swap, checked_object, value_of
 from velocity.py.api.usage import checks_arguments
-from velocity.py.language.arguments import checked_count, id_range
+from velocity.py.language.arguments import SortOrder, checked_count, id_range
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
@@ -58,6 +58,8 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.queue import Queue
     from velocity.py.records.results import CASRequest
+
+T = TypeVar("T")
 
 
 class Transaction:
@@ -163,6 +165,10 @@ class Transaction:
         self._check_active()
         self._ended = "has been rolled back"
 
+    @overload
+    def get(self, collection: str, id: str, default: None = None) -> Document | None: ...
+    @overload
+    def get(self, collection: str, id: str, default: T) -> Document | T: ...
     def get(self, collection: str, id: str, default: Any = None) -> Any:
         """Return the document with this id, or `default` if it does not exist.
 
@@ -400,7 +406,7 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any] | None = None,
-        sort: str | Sequence[Any] | None = None,
+        sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
@@ -430,7 +436,7 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any] | None,
-        sort: str | Sequence[Any] | None = None,
+        sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
@@ -461,7 +467,7 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any] | None = None,
-        sort: str | Sequence[Any] | None = None,
+        sort: SortOrder = None,
         *,
         fields: Iterable[str] | None = None,
         timeout: Timeout = None,

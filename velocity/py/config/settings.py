@@ -19,7 +19,7 @@ from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean, suggest_or_list
 from velocity.py.config.sizes import size_of
-from velocity.py.records.enums import Consistency, StorageMode, choices
+from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 
 if TYPE_CHECKING:
     from velocity.py.config.access import Grant
@@ -290,7 +290,7 @@ class Config:
         /,  # so that a setting named "self" is rejected as unknown
         data_dir: str | bytes | os.PathLike[str] | None = None,
         *,
-        storage_mode: StorageMode | str = _BY_DIRECTORY,
+        storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
         default_consistency: Consistency | str = Consistency.LOCAL,
         cache_size: float | str = CACHE_SIZE,
         max_memory: int | str | None = None,

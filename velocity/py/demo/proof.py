@@ -36,7 +36,7 @@ def prove(
     directory: str, mode: str, numbers: dict[str, int], first: WorkerResult, second: WorkerResult
 ) -> Proof:
     proof = Proof()
-    with VelocityDB(Config(directory, storage_mode=mode)) as db:
+    with VelocityDB(Config(directory, storage_mode=StorageMode(mode))) as db:
         jobs = {job.id: job for job in db["jobs"].scan()}
         runs = {run.id: run for run in db["runs"].scan()}
         health = db.health()

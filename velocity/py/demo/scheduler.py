@@ -21,6 +21,7 @@ from velocity.py.demo.jobs import Body, TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult, facts_of, print_table
+from velocity.py.records.enums import StorageMode
 
 BATCH = 1000
 BAD_LINES_SHOWN = 5
@@ -104,7 +105,7 @@ class Demo:
 
     def _load(self, directory: str, jobs: list[Body]) -> list[str]:
         """Put the jobs into the queue, and return their ids."""
-        with VelocityDB(Config(directory, storage_mode=self._mode)) as db:
+        with VelocityDB(Config(directory, storage_mode=StorageMode(self._mode))) as db:
             queue = db.queue("jobs")
             db.create_collection("runs")
             batches = (jobs[at : at + BATCH] for at in range(0, len(jobs), BATCH))

@@ -25,6 +25,7 @@ from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
 from velocity.py.config.settings import Config
 from velocity.py.demo.latency import Latencies
+from velocity.py.records.enums import StorageMode
 
 REPORT_INTERVAL = 0.02  # seconds
 LEASE = 0.25  # seconds after which the jobs of a killed process are ready again
@@ -82,7 +83,7 @@ class Worker:
     def __init__(
         self, directory: str, mode: str, threads: int, number: int, finishes: int | None
     ) -> None:
-        self._db = VelocityDB(Config(directory, storage_mode=mode))
+        self._db = VelocityDB(Config(directory, storage_mode=StorageMode(mode)))
         self._queue = self._db.queue("jobs", lease=LEASE, max_attempts=None, keep=None)
         self._seconds = 0.0  # of work, without the wait for abandoned jobs
         may_finish = None if finishes is None else threading.Semaphore(finishes)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from velocity._core.document import Document
@@ -11,6 +11,7 @@ from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
 
 Sort = tuple[tuple[str, int], ...]
+SortOrder = str | Sequence[str | tuple[str, int]] | Mapping[str, int] | None  # as users pass it
 
 BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from enum import Enum
+from typing import Literal
+
+ModeName = Literal["memory-only", "memory-first", "hybrid", "persistent"]
 
 
 class StorageMode(str, Enum):

@@ -14,12 +14,13 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.model_fields import hints_of, required_keys
+from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
 T = TypeVar("T")
 Reader = Callable[[Any], Any]
 
-_UNIONS = (Union, getattr(types, "UnionType", Union))
+UNIONS = (Union, getattr(types, "UnionType", Union))
 _LISTS: dict[Any, Any] = {
     **{kind: kind for kind in (list, tuple, set, frozenset)},
     collections.abc.Sequence: list,
@@ -27,7 +28,7 @@ _LISTS: dict[Any, Any] = {
     collections.abc.Set: set,
 }
 _OBJECTS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
-_WRAPPERS = tuple(
+WRAPPERS = tuple(
     getattr(typing, name)
     for name in ("Annotated", "Final", "NotRequired", "ReadOnly", "Required")
     if hasattr(typing, name)
@@ -59,6 +60,11 @@ def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
     return reader
 
 
+def value_reader(hint: Any) -> Reader:
+    """Return a function that converts a stored value to the type of a hint."""
+    return _Readers().of(hint)
+
+
 def _is_plain_struct(model: Any) -> bool:
     """Whether msgspec.convert can read every form in which this struct may have been stored."""
     config = getattr(model, "__struct_config__", None)
@@ -74,9 +80,10 @@ class _Instances:
     model: Any
     names: frozenset[str]  # the stored field names
     read: Reader
+    accepts: Any = Mapping
 
     def __call__(self, value: Any) -> Any:
-        return self.read(value if type(value) is dict else _checked(value, Mapping))
+        return self.read(value if type(value) is dict else _checked(value, self.accepts))
 
 
 class _Readers:
@@ -89,9 +96,9 @@ class _Readers:
         if hasattr(hint, "__supertype__"):  # a NewType
             return self.of(hint.__supertype__)
         origin, inner = get_origin(hint), get_args(hint)
-        if origin in _WRAPPERS:
+        if origin in WRAPPERS:
             return self.of(inner[0])
-        if origin in _UNIONS:
+        if origin in UNIONS:
             readers = [self.of(part) for part in inner if part is not type(None)]
             return _union(readers, type(None) in inner)
         if origin is Literal:
@@ -128,8 +135,9 @@ class _Readers:
         """Return the reader for a model class, or None if this is not one."""
         if model in self.known:
             return self.known[model]
-        if callable(getattr(model, "model_validate", None)):
-            self.known[model] = _pydantic(model)
+        if is_pydantic(model):
+            codec = codec_of(model)
+            self.known[model] = _Instances(model, codec.names, codec.read, object)
             return self.known[model]
         if hasattr(model, "__struct_fields__"):
             return self._struct(model)
@@ -139,12 +147,25 @@ class _Readers:
 
     def _dataclass(self, model: Any) -> _Instances:
         readers: dict[str, Reader] = {}
-        names = frozenset(each.name for each in dataclasses.fields(model))
-        known = _Instances(model, names, lambda fields: model(**_fields(fields, readers)))
+        assigned: dict[str, Reader] = {}  # the fields with init=False
+
+        def read(fields: Mapping[str, Any]) -> Any:
+            instance = model(**_fields(fields, readers))
+            if assigned:
+                for name, value in _fields(fields, assigned).items():
+                    object.__setattr__(instance, name, value)  # the class may be frozen
+            return instance
+
+        declared = dataclasses.fields(model)
+        known = _Instances(model, frozenset(each.name for each in declared), read)
         self.known[model] = known
         hints = hints_of(model)
-        taken = [each.name for each in dataclasses.fields(model) if each.init]
-        readers.update((name, self.of(hints[name])) for name in taken)
+        for each in declared:
+            reader = self.of(hints[each.name])
+            if each.init:
+                readers[each.name] = reader
+            else:  # None is a common placeholder, whatever the type
+                assigned[each.name] = _union([reader], optional=True)
         return known
 
     def _typed_dict(self, model: Any) -> _Instances:
@@ -191,24 +212,6 @@ class _Readers:
         self.known[model] = known = _Instances(model, frozenset(names), read)
         readers.update((each.name, self.of(each.type)) for each in fields)
         return known
-
-
-def _pydantic(model: Any) -> _Instances:
-    """Build a reader for a pydantic model. Documents use field names, not aliases."""
-    import pydantic
-
-    if not model.__pydantic_complete__:
-        model.model_rebuild()
-    computed = frozenset(model.model_computed_fields)  # stored, but some models reject them
-    by_name = tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11)
-    settings = {"by_name": True} if by_name else {}
-
-    def read(fields: Mapping[str, Any]) -> Any:
-        if computed:
-            fields = {name: value for name, value in fields.items() if name not in computed}
-        return model.model_validate(fields, **settings)
-
-    return _Instances(model, computed | frozenset(model.model_fields), read)
 
 
 def _union(readers: list[Reader], optional: bool) -> Reader:

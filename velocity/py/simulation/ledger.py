@@ -25,7 +25,8 @@ _PIPELINE = [{"$set": {"n": {"$add": [{"$ifNull": ["$n", 0]}, 1]}}}]
 
 def _in_transaction(db: VelocityDB, key: Any, update: Any) -> None:
     with db.transaction() as transaction:
-        transaction.put(LEDGER, COUNTER, {"n": transaction.get(LEDGER, COUNTER)["n"] + 1})
+        counter: Any = transaction.get(LEDGER, COUNTER)
+        transaction.put(LEDGER, COUNTER, {"n": counter["n"] + 1})
 
 
 # Each adds 1 to one document, given the database, a filter for the current key, and an update.

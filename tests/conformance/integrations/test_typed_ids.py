@@ -1,0 +1,152 @@
+"""The id field and the version field of a typed collection."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TypedDict
+from uuid import UUID
+
+import pytest
+
+import velocity
+from velocity import DuplicateKeyError, QueryError, SchemaError, UsageWarning
+
+msgspec = pytest.importorskip("msgspec")
+pydantic = pytest.importorskip("pydantic")
+
+
+class Aliased(pydantic.BaseModel, extra="forbid"):
+    id: str | None = pydantic.Field(None, alias="_id")
+    version: int = pydantic.Field(0, alias="_version")
+    state: str = "open"
+
+
+class Renamed(msgspec.Struct, rename={"id": "_id", "version": "_version"}):
+    id: str | None = None
+    version: int = 0
+    state: str = "open"
+
+
+@dataclass(frozen=True)
+class Named:
+    id: str | None = None
+    version: int = 0
+    state: str = "open"
+
+
+class Keyed(TypedDict, total=False):
+    _id: str
+    state: str
+
+
+class ByUuid(pydantic.BaseModel, strict=True):
+    id: UUID | None = pydantic.Field(None, alias="_id")
+
+
+@dataclass
+class ByNumber:
+    number: int
+
+
+NAMES = {"id_field": "id", "version_field": "version"}
+
+
+@pytest.fixture
+def db(scratch):
+    return scratch.open()
+
+
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize("model", [Aliased, Renamed, Named])
+def test_reads_fill_in_the_fields_and_writes_leave_them_out(db, model):
+    jobs = db.create_collection("c", type=model, **NAMES if model is Named else {})
+    id = jobs.add(model())
+    job = jobs.find_one_and_update({"state": "open"}, {"state": "running"})
+    assert (job.id, job.version) == (id, 2)
+    assert [jobs[id], *jobs.scan(), *jobs.cursor(), jobs.find(fields=["state"])[0]] == [job] * 4
+    assert jobs.find({"id": {"$in": [id]}, "_id": id}, sort="-id").documents == [job]
+    assert jobs.count({"$expr": {"$eq": ["$id", id]}}) == 1 and jobs.distinct("id") == [id]
+    assert jobs.put(job) == 3 and jobs.put_many([job]) == 1
+    assert db["c"][id].fields == {"state": "running"}
+    with pytest.raises(DuplicateKeyError):
+        jobs.add(job)
+    with pytest.warns(UsageWarning, match="id field"):
+        jobs.put("copy", job)
+    assert jobs["copy"].id == "copy"
+
+    stale = jobs.compare_and_swap(id, value=job)
+    assert not stale and stale.current_value.version == stale.version == 4
+    assert jobs.compare_and_swap(id, value=stale.current_value).version == 5
+    for call in (
+        lambda: jobs.find({"version": 1}),
+        lambda: jobs.find(sort="version"),
+        lambda: jobs.update(id, {"$inc": {"version": 1}}),
+        lambda: jobs.update(id, {"id": "other"}),
+        lambda: jobs.update(id, {"$set": {"id": "other"}}),
+    ):
+        with pytest.raises(QueryError):
+            call()
+    assert jobs.pop(id).version == 5
+
+
+def test_typed_dict_with_an_id_key(db):
+    jobs = db.create_collection("c", type=Keyed)
+    assert jobs.add_many([{"_id": "a", "state": "open"}, {"state": "open"}])[0] == "a"
+    assert jobs["a"] == {"_id": "a", "state": "open"} and db["c"]["a"].fields == {"state": "open"}
+
+
+@pytest.mark.needs("atomic")
+def test_uuid_ids(db):
+    things = db.create_collection("c", type=ByUuid)
+    id = UUID(things.add(ByUuid()))
+    assert things[id].id == things.find_one({"id": id}).id == id and id in things
+    made = things.find_one_and_update({"absent": 1}, {"n": 1}, upsert=True)
+    assert things.delete_many([id, made.id]) == 2
+
+
+def test_integer_ids(db):
+    things = db.create_collection("c", type=ByNumber, id_field="number")
+    assert things.add_many([ByNumber(10), ByNumber(9), ByNumber(0)]) == ["10", "9", "0"]
+    assert things[9] == things["9"] == things.find_one({"number": 9}) == ByNumber(9)
+    assert things.distinct("number") == [0, 9, 10]
+    for query in ({"filter": {"number": {"$gt": 9}}}, {"sort": "number"}):
+        with pytest.raises(QueryError, match="stored as strings"):
+            things.find(**query)
+    for id in ("seven", "007"):
+        with pytest.raises(SchemaError):
+            things.put(id, ByNumber(None))
+    with pytest.raises(SchemaError, match="cannot generate an integer id"):
+        things.add(ByNumber(None))
+
+
+def test_documents_that_store_an_aliased_id_as_a_field(db):
+    plain = db.create_collection("c")
+    plain.put_many([("a", {"id": None}), ("b", {"id": "own"})])
+    assert [job.id for job in db.collection("c", type=Aliased).scan()] == ["a", "own"]
+    plain.put("b", {"id": str(UUID(int=1))})
+    things = db.collection("c", type=ByUuid)
+    assert [thing.id for thing in things.scan()] == [None, UUID(int=1)]
+    with pytest.warns(UsageWarning):
+        things["b"] = things["b"]
+    assert things["b"].id == UUID(int=1)
+
+
+@pytest.mark.needs("unique_indexes")
+def test_id_is_also_stored_if_the_schema_or_an_index_needs_it(db):
+    schema = velocity.Schema.from_model(ByNumber)
+    db.create_collection("numbers", schema, type=ByNumber, id_field="number").add(ByNumber(1))
+    assert db["numbers"]["1"].fields == {"number": 1}
+    db.create_collection("jobs").create_index("id", unique=True)
+    jobs = db.collection("jobs", type=Aliased)
+    ids = jobs.add_many([Aliased(), Aliased()])
+    assert [each["id"] for each in db["jobs"].scan()] == ids
+
+
+def test_invalid_arguments_create_no_collection(db):
+    with pytest.raises(SchemaError, match="id_field must be a field of Named.*Did you mean 'id'"):
+        db.create_collection("c", type=Named, id_field="idd")
+    with pytest.raises(SchemaError, match="require type"):
+        db.create_collection("c", id_field="id")
+    with pytest.raises(SchemaError, match="type must be a dataclass"):
+        db.create_collection("c", type=int)
+    assert "c" not in db

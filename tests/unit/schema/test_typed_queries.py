@@ -1,0 +1,148 @@
+"""Queries on values that a typed collection stores as strings are right or rejected."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Annotated
+
+import pytest
+
+import velocity
+from velocity import QueryError
+
+pydantic = pytest.importorskip("pydantic")
+
+Stamp = Annotated[datetime, pydantic.PlainSerializer(lambda at: int(at.timestamp()))]
+AT = datetime(2024, 1, 1, tzinfo=timezone.utc)
+ONE = Decimal(1)
+
+
+class Line(pydantic.BaseModel, ser_json_timedelta="float"):
+    price: Decimal = ONE
+    seconds: timedelta = timedelta(0)
+
+
+class Order(pydantic.BaseModel):
+    total: Decimal | None = None
+    rate: Annotated[Decimal, pydantic.PlainSerializer(float)] = ONE
+    wait: timedelta = timedelta(0)
+    host: IPv4Address | None = None
+    due: date | None = None
+    stamp: Stamp = AT
+    stamps: list[Stamp] = []
+    paths: dict[int, Path] = {}
+    prices: list[Decimal] = []
+    lines: list[Line] = []
+
+
+@pytest.fixture
+def orders():
+    with velocity.open() as db:
+        yield db.create_collection("c", type=Order)
+
+
+NUMBERS = "0 -0.00 0E+3 1 1.0 1.00 -1.0 10 1E+1 1.0E+1 100 0.1 0.10 1.01 1.5E-9 1.50E-9 1E+30 15"
+
+
+@pytest.mark.parametrize("indexed", [False, True])
+def test_decimals_are_equal_by_value(orders, indexed):
+    if indexed:
+        orders.create_index("total")
+    numbers = {text: Decimal(text) for text in NUMBERS.split()}
+    orders.put_many({text: Order(total=n, prices=[n]) for text, n in numbers.items()})
+    for number in [*numbers.values(), 10, 1.0]:
+        equal = {text for text, other in numbers.items() if other == number}
+        for filter in (
+            {"total": number},
+            {"total": {"$eq": number}},
+            {"total": {"$not": {"$nin": [number]}}},
+            {"prices": {"$all": [number]}},
+            {"prices": {"$elemMatch": {"$in": [number]}}},
+        ):
+            assert set(orders.find(filter).ids) == equal, filter
+        assert set(orders.find({"total": {"$ne": number}}).ids) == numbers.keys() - equal
+    assert orders.distinct("total") == sorted(set(numbers.values()))
+    orders.add_many(Order(total=n) for n in range(200, 500))
+    plan = orders.explain({"total": Decimal("15.0")})
+    assert plan["returned"] == 1 and (plan["documents_examined"] < 10) == indexed
+
+
+def test_pull_and_upsert_with_a_decimal(orders):
+    orders["a"] = Order(prices=[Decimal("1.00"), Decimal(2)])
+    orders.update("a", {"$pull": {"prices": ONE}})
+    assert orders["a"].prices == [2]
+    for text in ("1.50", "1.5"):
+        made = orders.find_one_and_update({"total": Decimal(text)}, {"rate": ONE}, upsert=True)
+        assert str(made.total) == "1.50"
+
+
+REJECTED = [
+    ("find", {"total": {"$gt": ONE}}),
+    ("find", {"total": {"$gt": 1}}),
+    ("find", {"undeclared": {"$gt": ONE}}),
+    ("count", {"$or": [{"wait": {"$not": {"$lt": timedelta(1)}}}]}),
+    ("count", {"host": {"$gte": IPv4Address("9.0.0.0")}}),
+    ("count", {"lines.0.price": {"$lte": "1"}}),
+    ("count", {"lines": {"$elemMatch": {"price": {"$lt": ONE}}}}),
+    ("count", {"prices": [ONE]}),
+    ("count", {"$expr": {"$gt": ["$total", "$rate"]}}),
+    ("find", {}, "-total"),
+    ("cursor", {}, [("lines.price", 1)]),
+    ("find_one_and_delete", {}, "wait"),
+    ("delete_where", {"total": {"$lt": ONE}}),
+    ("watch", {"total": {"$lt": ONE}}),
+    ("update", "a", {"$max": {"total": ONE}}),
+    ("update", "a", {"$inc": {"lines.$[].price": 1}}),
+    ("update", "a", {"$addToSet": {"prices": ONE}}),
+    ("update", "a", {"$push": {"lines": {"$each": [], "$sort": {"price": 1}}}}),
+    ("update", "a", [{"$set": {"total": {"$max": ["$total", ONE]}}}]),
+    ("update_where", {}, {"$pull": {"prices": {"$gt": ONE}}}),
+    ("aggregate", [{"$group": {"_id": None, "sum": {"$sum": "$total"}}}]),
+    ("aggregate", [{"$group": {"_id": "$total"}}]),
+    ("aggregate", [{"$project": {"t": "$total"}}, {"$sort": {"t": 1}}]),
+    ("aggregate", [{"$unwind": "$lines"}, {"$replaceWith": "$lines"}, {"$sort": {"price": 1}}]),
+]
+
+
+@pytest.mark.parametrize("call", REJECTED, ids=[call[0] for call in REJECTED])
+def test_comparison_as_text_is_rejected(orders, call):
+    orders["a"] = Order(total=ONE)
+    with pytest.raises(QueryError, match="stored as strings"):
+        getattr(orders, call[0])(*call[1:])
+    assert orders.untyped["a"].version == 1
+
+
+def test_array_filters_are_checked(orders):
+    orders["a"] = Order(lines=[Line(price=Decimal("1.0")), Line(price=Decimal(2))])
+    update = {"$set": {"lines.$[line].seconds": timedelta(seconds=5)}}
+    orders.update("a", update, array_filters=[{"line.price": ONE}])
+    assert [line["seconds"] for line in orders.untyped["a"]["lines"]] == [5.0, 0.0]
+    with pytest.raises(QueryError, match="stored as strings"):
+        orders.update("a", update, array_filters=[{"line.price": {"$gt": 1}}])
+
+
+def test_values_that_are_stored_in_order_can_be_compared(orders):
+    for n in (9, 10):
+        span = timedelta(seconds=n)
+        orders[str(n)] = Order(
+            total=n, rate=n, due=date(2024, n, 1), stamp=AT + span, lines=[Line(seconds=span)]
+        )
+    limits = {"rate": Decimal(9), "due": date(2024, 9, 1), "lines.seconds": timedelta(seconds=9)}
+    for path, limit in (limits | {"stamp": AT + timedelta(seconds=9)}).items():
+        assert orders.find({path: {"$gt": limit}}).ids == ["10"], path
+        assert orders.find(sort=path).ids == ["9", "10"]
+    converted = [{"$set": {"total": {"$toDouble": "$total"}}}, {"$sort": {"total": 1}}]
+    assert [each["total"] for each in orders.aggregate(converted)] == [9.0, 10.0]
+
+
+def test_updates_use_the_serializers_of_their_fields(orders):
+    orders["a"] = Order()
+    orders.update("a", {"paths": {1: Path("a")}, "wait": timedelta(days=1)})
+    orders.update("a", {"$set": {"paths.2": Path("b")}, "$push": {"stamps": AT, "lines": Line()}})
+    changed = {"paths": {1: "a", 2: "b"}, "wait": "P1D", "stamps": [AT], "lines": [Line()]}
+    orders["b"] = Order(**changed)
+    assert orders.untyped["a"].fields == orders.untyped["b"].fields
+    assert orders.count({"stamps": AT, "paths.1": Path("a"), "wait": timedelta(days=1)}) == 2

@@ -1,0 +1,1 @@
+"""Typed collections, whose documents are instances of an application's class."""

@@ -1,0 +1,148 @@
+"""Writes that return a document. Each builds the instance first, so that it cannot raise after it
+has written.
+
+The write is conditional on the commit timestamp of the document that was read, as in
+filtered_writes.py, and is retried after a conflict.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from velocity._core.document import Document
+from velocity._core.errors import (
+    ConflictError,
+    DuplicateKeyError,
+    QueryError,
+    SchemaError,
+    UniqueError,
+)
+from velocity._core.foreign import TimeToLive
+from velocity._core.limits import check
+from velocity.py.api import filtered_writes
+from velocity.py.api.collection import Collection
+from velocity.py.api.handles import ProxyCollection
+from velocity.py.api.methods import METHODS, Call
+from velocity.py.language.id_field import ID
+from velocity.py.language.updates import Change
+from velocity.py.language.upsert import equalities, new_document
+
+T = TypeVar("T")
+Convert = Callable[[Document], T]
+
+_LOCAL = {
+    name: dataclasses.replace(METHODS[name], push_down=False)
+    for name in ("find_one_and_update", "find_one_and_delete", "pop", "popitem")
+}
+
+
+def run_as(name: str, collection: Collection, function: Callable[[Collection], T]) -> T:
+    """Run a function in this process as a call of a method, with its checks and tracing."""
+    result: T
+    if isinstance(collection, ProxyCollection):
+        call = Call(_LOCAL[name], collection._inner, (), {}, lambda of: run_as(name, of, function))
+        result = collection._around(call)
+    elif collection._intercepts:
+        handle = getattr(collection, "_moved", None)  # set in a forked child
+        handle = collection if handle is None else handle
+        result = handle._backend.intercept(Call(_LOCAL[name], handle, (), {}, function))
+    else:
+        result = function(collection)
+    return result
+
+
+def take(
+    collection: Collection, find: Callable[[], Document | None], convert: Convert[T]
+) -> tuple[str, T] | None:
+    """Delete the document that `find` returns, and return its id and its instance."""
+    while (document := find()) is not None:
+        check()
+        instance = _checked(convert, document)
+        if filtered_writes.delete_if_unchanged(collection, document):
+            return document.id, instance
+    return None
+
+
+@dataclasses.dataclass(frozen=True)
+class Claim:
+    """The arguments of `find_one_and_update`, in their stored form.
+
+    Attributes:
+        seed: For an upsert, the filter from which to build the document. Otherwise None.
+        new_id: Generates the id of that document.
+    """
+
+    filter: Mapping[str, Any]
+    sort: Any
+    update: Any
+    array_filters: Any
+    seed: Mapping[str, Any] | None
+    new_id: Callable[[], str]
+    return_new: bool
+    ttl: TimeToLive | None
+
+    def run(self, collection: Collection, convert: Convert[T]) -> T | None:
+        filter = collection._plain_filter(self.filter)
+        update = filtered_writes.CompiledUpdate(collection, self.update, filter, self.array_filters)
+        while True:
+            check()
+            if (old := collection.find_one(filter, self.sort)) is not None:
+                kind, fields = update.write_of(old)
+                whole = {**old.to_dict(), **fields} if kind == "update" else fields
+                new = Document(old.id, whole)._as_version(old.version + 1)
+                instance = _checked(convert, new if self.return_new else old)
+                try:
+                    collection._backend.apply(
+                        [("rewrite", collection, old.id, whole, self.ttl, old._stamp)]
+                    )
+                except ConflictError:
+                    continue
+                return instance
+            change = update.change()
+            if self.seed is None:
+                return None
+            new = self._inserted(collection, self.seed, change)
+            inserted = _checked(convert, new) if self.return_new else None
+            if self._insert(collection, filter, new, by_id=ID in equalities(self.seed)):
+                return inserted
+
+    def _insert(
+        self, collection: Collection, filter: Mapping[str, Any], new: Document, by_id: bool
+    ) -> bool:
+        """Insert a document unless another one matches the filter. Never change that one."""
+        try:
+            if by_id:
+                collection.insert(new.id, new.fields, ttl=self.ttl)
+                return True
+            update = {"$set": {ID: new.id}, "$setOnInsert": new.fields}  # fails on a match
+            old = collection.find_one_and_update(filter, update, None, True, False, ttl=self.ttl)
+            return old is None
+        except QueryError as error:
+            if "id cannot be changed" not in str(error):
+                raise
+        except (DuplicateKeyError, UniqueError):
+            if collection.find_one(filter) is None:
+                raise
+        return False
+
+    def _inserted(
+        self, collection: Collection, seed: Mapping[str, Any], change: Change
+    ) -> Document:
+        """Return the document that the upsert inserts, with the defaults of the schema."""
+        if change.new_id is None and ID not in equalities(seed):
+            seed = {**seed, ID: self.new_id()}
+        new = new_document(seed, change)
+        fields = collection._backend.validate(
+            ("insert", collection, new.id, new.fields, None, None)
+        )
+        return Document(new.id, fields)._as_version(1)
+
+
+def _checked(convert: Convert[T], document: Document) -> T:
+    try:
+        return convert(document)
+    except SchemaError as error:
+        error.args = (f"{error}\nNothing was changed. Fix or delete it through `untyped`",)
+        raise

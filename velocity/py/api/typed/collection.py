@@ -1,0 +1,592 @@
+"""TypedCollection: a collection whose documents are instances of an application type."""
+
+from __future__ import annotations
+
+from collections.abc import (
+    Callable,
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    MutableMapping,
+    ValuesView,
+)
+from contextlib import suppress
+from decimal import Decimal
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+from velocity._core.document import Document
+from velocity._core.engine import check_write
+from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.foreign import TimeToLive
+from velocity._core.limits import within
+from velocity._core.usage import forwarder
+from velocity.py.api.collection import REQUIRED, Collection, Filter, Level, Objects, SearchFields
+from velocity.py.api.cursor import BATCH_SIZE, Cursor
+from velocity.py.api.methods import Timeout
+from velocity.py.api.typed.claims import Claim, run_as, take
+from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update
+from velocity.py.api.typed.filters import stored_filter
+from velocity.py.api.typed.pipelines import stored_pipeline
+from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
+from velocity.py.api.typed.updates import stored_array_filters, stored_update
+from velocity.py.api.usage import checks_arguments
+from velocity.py.embedded.indexes import IndexFields
+from velocity.py.language.arguments import SortOrder
+from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.projections import returned_part
+from velocity.py.schema.binding import Binding
+from velocity.py.schema.places import Place
+
+if TYPE_CHECKING:
+    from velocity.py.api.transaction import Transaction
+    from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.enums import Consistency
+    from velocity.py.records.index_info import IndexInfo
+    from velocity.py.schema.definition import Schema
+
+D = TypeVar("D")
+R = TypeVar("R")
+T = TypeVar("T")
+
+Pairs = Iterable[tuple[Id, T] | T] | Mapping[Any, T]
+
+
+class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignore[misc]  # `update`
+    """A collection that stores and returns instances of an application's type.
+
+    Get one with `db.collection(name, type=...)` or `db.create_collection(name, type=...)`. It is a
+    mutable mapping from ids to instances, and has all methods of `Collection`, with the same
+    atomicity. With an id field, an id may also be given as a value of that field's type.
+
+    Reads and writes raise `SchemaError` for a document that is not valid for the type, and have
+    then changed nothing. Stored fields that the type does not declare are ignored, and are lost if
+    the instance is written back. A query whose result would depend on the order of values that are
+    stored as strings, such as `Decimal`, raises `QueryError`.
+
+    Attributes:
+        untyped: The underlying `Collection`.
+        type: The type of the instances.
+
+    Examples:
+        >>> import dataclasses, velocity
+        >>> @dataclasses.dataclass
+        ... class User:
+        ...     login: str
+        ...     name: str
+        >>> users = velocity.open().create_collection("users", type=User, id_field="login")
+        >>> users.add(User("ada", "Ada"))
+        'ada'
+        >>> users.find_one({"name": "Ada"})
+        User(login='ada', name='Ada')
+    """
+
+    def __init__(self, collection: Collection, binding: Binding[T]) -> None:
+        super().__init__(collection.name, binding, set())
+        self.untyped = collection
+        self._read_definition()
+
+    def __repr__(self) -> str:
+        return f"<velocity.TypedCollection {self._name!r} of {self.type.__name__}>"
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        method: Callable[..., Any] = getattr(self.untyped, name)
+        return method
+
+    def _read_definition(self) -> None:
+        """Store the id field and the version field only if the schema or an index needs them."""
+        if names := {each.stored for each in self._binding.specials}:
+            schema, indexes = self.untyped.schema, self.untyped.indexes
+            used = {path.removeprefix("-") for index in indexes for path in index.fields}
+            self._kept |= names & used.union(() if schema is None else schema.fields)
+
+    def in_transaction(self, transaction: Transaction) -> TypedTransaction[T]:
+        """Return a handle whose reads and writes of this collection belong to a transaction.
+
+        Args:
+            transaction: A transaction of this collection's database.
+        """
+        return TypedTransaction(self, transaction)
+
+    # --- the definition ---
+
+    @property
+    def name(self) -> str:
+        """The collection's name."""
+        return self._name
+
+    @property
+    def level(self) -> int:
+        """The consistency level as a number. See `Collection.level`."""
+        return self.untyped.level
+
+    @property
+    def consistency(self) -> Consistency:
+        """The collection's consistency level. See `Collection.consistency`."""
+        return self.untyped.consistency
+
+    @property
+    def change_count(self) -> int:
+        """A counter that increases with every change to this collection."""
+        return self.untyped.change_count
+
+    @property
+    def schema(self) -> Schema | None:
+        """A copy of the collection's schema, or None. Use `evolve` to change it."""
+        return self.untyped.schema
+
+    @property
+    def indexes(self) -> list[IndexInfo]:
+        """The collection's indexes, in the order in which they were created."""
+        return self.untyped.indexes
+
+    def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
+        """Change the collection's schema. See `Collection.evolve`."""
+        self.untyped.evolve(new_schema)
+        self._read_definition()
+
+    def create_index(
+        self,
+        fields: IndexFields,
+        unique: bool = False,
+        where: Filter = None,
+        name: str | None = None,
+    ) -> str:
+        """Build an index on the stored values of fields. See `Collection.create_index`."""
+        where = stored_filter(self._scope, where, literal=True)
+        name = self.untyped.create_index(fields, unique, where, name)
+        self._read_definition()
+        return name
+
+    def drop_index(self, name: str) -> None:
+        """Drop an index. See `Collection.drop_index`."""
+        return self._call("drop_index", _same, name)
+
+    # --- several documents by id ---
+
+    @forwarder
+    def add_many(
+        self,
+        documents: Iterable[T],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> list[str]:
+        """Insert several instances atomically, as `add` does. See `Collection.add_many`."""
+        ids: list[str] = []
+
+        def pairs() -> Iterator[tuple[str, Any]]:
+            for id, fields in map(self._new_pair, documents):
+                ids.append(id)
+                yield id, fields
+
+        options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
+        return self._call("insert_many", lambda _: ids, pairs(), **options)
+
+    @forwarder
+    def insert_many(
+        self,
+        pairs: Pairs[T],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> int:
+        """Insert several new documents atomically. See `Collection.insert_many`.
+
+        `pairs` has `(id, instance)` pairs or instances whose id field is set, or is a mapping.
+        """
+        options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
+        return self._call("insert_many", int, self._pairs(pairs), **options)
+
+    @forwarder
+    def put_many(
+        self,
+        pairs: Pairs[T],
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> int:
+        """Insert or replace several documents atomically. See `Collection.put_many`.
+
+        `pairs` has `(id, instance)` pairs or instances whose id field is set, or is a mapping.
+        """
+        options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
+        return self._call("put_many", int, self._pairs(pairs), **options)
+
+    @forwarder
+    def _pairs(self, pairs: Any) -> Iterator[tuple[str, Any]]:
+        for each in pairs.items() if isinstance(pairs, Mapping) else pairs:
+            is_pair = isinstance(each, (tuple, list)) and len(each) == 2
+            yield self._pair(*each) if is_pair else self._pair(each, None)
+
+    @forwarder
+    def delete_many(
+        self, ids: Iterable[Id], *, consistency: Level = None, timeout: Timeout = None
+    ) -> int:
+        """Delete several documents atomically. See `Collection.delete_many`."""
+        options = {"consistency": consistency, "timeout": timeout}
+        return self._call("delete_many", int, self._keys(ids), **options)
+
+    # --- the mapping protocol ---
+
+    def __getitem__(self, id: Id) -> T:
+        return self._convert(self.untyped[self._binding.key(id)])
+
+    @forwarder
+    def __setitem__(self, id: Id, value: T) -> None:
+        self.put(id, value)
+
+    @forwarder
+    def __delitem__(self, id: Id) -> None:
+        del self.untyped[self._binding.key(id)]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.untyped)
+
+    def __len__(self) -> int:
+        return len(self.untyped)
+
+    def __contains__(self, id: object) -> bool:
+        return self._binding.key(id) in self.untyped
+
+    def keys(self) -> KeysView[str]:
+        """Return a view of the ids, in id order."""
+        return KeysView(self)
+
+    def values(self) -> ValuesView[T]:
+        """Return a view of the instances, in id order."""
+        return _Values(self)
+
+    def items(self) -> ItemsView[str, T]:
+        """Return a view of the `(id, instance)` pairs, in id order."""
+        return _Items(self)
+
+    @overload
+    def pop(self, id: Id) -> T: ...
+    @overload
+    def pop(self, id: Id, default: D) -> T | D: ...
+    @forwarder
+    def pop(self, id: Id, default: Any = REQUIRED) -> Any:
+        """Atomically delete a document and return its instance. See `Collection.pop`."""
+        key = self._binding.key(id)
+        taken = self._atomic("pop", lambda of: take(of, lambda: of.get(key), self._convert))
+        if taken is None and default is REQUIRED:
+            raise self.untyped._not_found(key)
+        return default if taken is None else taken[1]
+
+    @forwarder
+    def popitem(self) -> tuple[str, T]:
+        """Atomically delete an arbitrary document and return `(id, instance)`.
+
+        Raises:
+            NotFoundError: The collection is empty.
+        """
+        taken = self._atomic("popitem", lambda of: take(of, of.find_one, self._convert))
+        if taken is None:
+            raise NotFoundError(f"collection {self._name!r} is empty")
+        return taken
+
+    @forwarder
+    def setdefault(self, id: Id, default: T) -> T:
+        """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
+        return self._call("setdefault", self._convert, *self._pair(id, default))
+
+    @forwarder
+    def clear(self, *, timeout: Timeout = None) -> None:
+        """Delete all documents, valid or not. See `Collection.clear`."""
+        return self._call("clear", _same, timeout=timeout)
+
+    # --- queries ---
+
+    def cursor(
+        self,
+        filter: Filter = None,
+        sort: SortOrder = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        batch_size: int = BATCH_SIZE,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> Cursor[T]:
+        """Iterate over the matching instances in batches. See `Collection.cursor`."""
+        options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
+        filter, sort = self._query(filter, sort)
+        cursor: Cursor[Any] = self.untyped.cursor(filter, sort, limit, offset, fields, **options)
+        cursor._convert = self._convert
+        return cursor
+
+    def distinct(
+        self,
+        field: str,
+        filter: Filter = None,
+        *,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> list[Any]:
+        """Return the distinct values of a field, in its type. See `Collection.distinct`."""
+        path = self._path(field)
+        place = self._scope.root.at(field) if isinstance(field, str) else self._scope.unknown()
+        options = {"consistency": consistency, "timeout": timeout}
+        convert = partial(_distinct, place, path == ID != field and self._binding.has_integer_ids)
+        return self._call("distinct", convert, path, self._filter(filter), **options)
+
+    def aggregate(
+        self, pipeline: Objects, *, consistency: Level = None, timeout: Timeout = None
+    ) -> list[dict[str, Any]]:
+        """Run a pipeline, and return dicts of stored values. See `Collection.aggregate`."""
+        stages = stored_pipeline(self._scope, pipeline)
+        return self._call("aggregate", _same, stages, consistency=consistency, timeout=timeout)
+
+    def aggregate_cursor(
+        self,
+        pipeline: Objects,
+        *,
+        batch_size: int = BATCH_SIZE,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> Cursor[dict[str, Any]]:
+        """Iterate over the results of a pipeline. See `Collection.aggregate_cursor`."""
+        options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
+        return self.untyped.aggregate_cursor(stored_pipeline(self._scope, pipeline), **options)
+
+    def explain(
+        self,
+        filter: Filter = None,
+        sort: SortOrder = None,
+        limit: int | None = None,
+        offset: int = 0,
+        *,
+        pipeline: Objects | None = None,
+        timeout: Timeout = None,
+    ) -> dict[str, Any]:
+        """Run a query and report its plan. See `Collection.explain`."""
+        options = {"pipeline": stored_pipeline(self._scope, pipeline), "timeout": timeout}
+        return self._call("explain", _same, *self._query(filter, sort), limit, offset, **options)
+
+    def search(
+        self, text: str, fields: SearchFields = None, limit: int = 10, *, timeout: Timeout = None
+    ) -> list[TypedSearchHit[T]]:
+        """Run a full-text search, and return the best matches first. See `Collection.search`."""
+
+        def convert(hits: Any) -> list[TypedSearchHit[T]]:
+            return [
+                TypedSearchHit(hit.id, self._convert(hit.document), hit.score, hit.highlights)
+                for hit in hits
+            ]
+
+        return self._call("search", convert, text, fields, limit, timeout=timeout)
+
+    def watch(
+        self, filter: Filter = None, since: int | ChangeEvent | TypedChangeEvent[T] | None = None
+    ) -> TypedWatch[T]:
+        """Open a change stream whose events have instances. See `Collection.watch`."""
+        start = since.untyped if isinstance(since, TypedChangeEvent) else since
+        convert = partial(TypedWatch, convert=self._convert)
+        return self._call("watch", convert, self._filter(filter), start)
+
+    def _path(self, path: Any) -> Any:
+        return self._scope.locate(path)[0] if isinstance(path, str) else path
+
+    # --- writes by filter ---
+
+    @forwarder
+    def _atomic(
+        self,
+        name: str,
+        function: Callable[[Collection], R],
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> R:
+        """Run one of the writes of claims.py."""
+        check_write(self.untyped)
+        self.untyped._check_level(consistency, True)
+        return within(timeout, lambda: run_as(name, self.untyped, function))
+
+    def _returned(self, fields: Iterable[str] | None) -> Callable[[Document], T]:
+        if fields is None:
+            return self._convert
+        part: Any = returned_part(fields)
+        return lambda document: self._convert(part(document))
+
+    @checks_arguments
+    @forwarder
+    def find_one_and_update(
+        self,
+        filter: Filter,
+        update: Update,
+        sort: SortOrder = None,
+        upsert: bool = False,
+        return_new: bool = True,
+        *,
+        fields: Iterable[str] | None = None,
+        ttl: TimeToLive | None = None,
+        array_filters: Objects | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> T | None:
+        """Atomically update and return the first match. See `Collection.find_one_and_update`.
+
+        Raises:
+            SchemaError: The document to return is not valid for the type. Nothing was changed.
+        """
+        scope = self._scope
+        claim = Claim(
+            *self._query(filter, sort),
+            stored_update(scope, update),
+            stored_array_filters(scope, update, array_filters),
+            stored_filter(scope, filter or {}, literal=True) if upsert else None,
+            self._binding.new_id,
+            return_new,
+            ttl,
+        )
+        run = partial(claim.run, convert=self._returned(fields))
+        return self._atomic("find_one_and_update", run, consistency, timeout)
+
+    @forwarder
+    def find_one_and_delete(
+        self,
+        filter: Filter,
+        sort: SortOrder = None,
+        *,
+        fields: Iterable[str] | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> T | None:
+        """Atomically delete and return the first match. See `Collection.find_one_and_delete`.
+
+        Raises:
+            SchemaError: The document is not valid for the type. It was not deleted.
+        """
+        query, convert = self._query(filter, sort), self._returned(fields)
+        taken = self._atomic(
+            "find_one_and_delete",
+            lambda of: take(of, lambda: of.find_one(*query), convert),
+            consistency,
+            timeout,
+        )
+        return None if taken is None else taken[1]
+
+    @forwarder
+    def update_where(
+        self,
+        filter: Filter,
+        fields: Update,
+        *,
+        limit: int | None = None,
+        upsert: bool = False,
+        array_filters: Objects | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> int:
+        """Atomically update all matching documents. See `Collection.update_where`.
+
+        The results are not validated against the type until the documents are read.
+        """
+        matching = self._filter(filter)
+        if upsert and (
+            matching != stored_filter(self._scope, filter, literal=True)
+            or not (self._binding.has_text_ids or names_id(matching or {}))
+        ):
+            raise QueryError(
+                "update_where cannot upsert with a Decimal in the filter, or generate an id that "
+                "is not a string. Use find_one_and_update"
+            )
+        return self._call(
+            "update_where",
+            int,
+            matching,
+            stored_update(self._scope, fields),
+            limit=limit,
+            upsert=upsert or None,
+            array_filters=stored_array_filters(self._scope, fields, array_filters),
+            consistency=consistency,
+            timeout=timeout,
+        )
+
+    @forwarder
+    def delete_where(
+        self,
+        filter: Filter,
+        *,
+        limit: int | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> int:
+        """Atomically delete all matching documents. See `Collection.delete_where`."""
+        options = {"limit": limit, "consistency": consistency, "timeout": timeout}
+        return self._call("delete_where", int, self._filter(filter), **options)
+
+    # --- columns ---
+
+    def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:
+        """Return the stored values of a field as a NumPy array. See `Collection.column`."""
+        return self._call("column", _same, self._path(path), self._filter(filter), timeout=timeout)
+
+    def to_arrow(
+        self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
+    ) -> Any:
+        """Return stored values as a `pyarrow.Table`. See `Collection.to_arrow`."""
+        return self._call("to_arrow", _same, fields, self._filter(filter), timeout=timeout)
+
+    def to_pandas(
+        self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
+    ) -> Any:
+        """Return stored values as a `pandas.DataFrame`. See `Collection.to_pandas`."""
+        return self._call("to_pandas", _same, fields, self._filter(filter), timeout=timeout)
+
+    @forwarder
+    def put_arrow(
+        self, data: Any, id_field: str = ID, *, timezone: str | None = None, timeout: Timeout = None
+    ) -> int:
+        """Store the rows of a table, without validating them. See `Collection.put_arrow`."""
+        return self._call("put_arrow", int, data, id_field, timezone=timezone, timeout=timeout)
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
+        return self.untyped.__arrow_c_stream__(requested_schema)
+
+
+def _same(result: R) -> R:
+    return result
+
+
+def _distinct(place: Place, are_integer_ids: bool, stored: list[Any]) -> list[Any]:
+    """Convert the distinct stored values of a field, and restore their order."""
+    if are_integer_ids:
+        return sorted(map(int, stored))
+    values = [place.element.decode(each) for each in stored]
+    if place.unordered is not None:
+        values = list(dict.fromkeys(values)) if place.unordered is Decimal else values
+        with suppress(TypeError, ArithmeticError):  # some have another type, or are NaN
+            kind = place.unordered
+            values = sorted(
+                values, key=lambda each: (True, each) if type(each) is kind else (False,)
+            )
+    return values
+
+
+class _Values(ValuesView[T]):
+    """The instances, as a scan yields them."""
+
+    __slots__ = ()
+    _mapping: TypedCollection[T]
+
+    def __iter__(self) -> Iterator[T]:
+        return self._mapping.scan()
+
+
+class _Items(ItemsView[str, T]):
+    """The ids and instances, as a scan yields them."""
+
+    __slots__ = ()
+    _mapping: TypedCollection[T]
+
+    def __iter__(self) -> Iterator[tuple[str, T]]:
+        for document in self._mapping.untyped.scan():
+            yield document.id, self._mapping._convert(document)

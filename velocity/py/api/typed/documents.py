@@ -1,0 +1,329 @@
+"""The typed methods that a collection and a transaction have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from uuid import UUID
+
+from velocity._core.document import Document
+from velocity._core.errors import SchemaError
+from velocity._core.foreign import TimeToLive
+from velocity._core.usage import check_same_id, forwarder
+from velocity.py.api.collection import Filter, Level, Objects
+from velocity.py.api.methods import Timeout
+from velocity.py.api.typed.filters import stored_filter, stored_sort
+from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
+from velocity.py.api.typed.scope import Scope
+from velocity.py.api.typed.updates import stored_array_filters, stored_fields, stored_update
+from velocity.py.api.usage import checks_arguments
+from velocity.py.language.arguments import SortOrder
+from velocity.py.records.results import CASRequest
+from velocity.py.schema.binding import Binding
+
+if TYPE_CHECKING:
+    from velocity.py.api.transaction import Transaction
+
+D = TypeVar("D")
+R = TypeVar("R")
+T = TypeVar("T")
+
+Id = str | int | UUID  # other types than str require an id field
+Update = Mapping[str, Any] | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
+
+
+class TypedDocuments(Generic[T]):
+    """Each method converts its arguments, makes one untyped call, and converts its result.
+
+    Attributes:
+        type: The type of the instances.
+    """
+
+    def __init__(self, name: str, binding: Binding[T], kept: set[str]) -> None:
+        self.type = binding.model
+        self._name, self._binding = name, binding
+        self._kept = kept  # the id field and version field, if they are also stored
+        self._scope = Scope(binding.root, binding.default, binding)
+        self._convert: Callable[[Document], T] = partial(binding.instance, name)
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        """Return the untyped method of this name."""
+        raise NotImplementedError
+
+    @forwarder
+    def _call(self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
+        """Make the untyped call. A method must return this result as it is (aio/typed.py)."""
+        return convert(self._method(name)(*args, **given(options)))
+
+    def _optional(self, document: Document | None, default: Any = None) -> Any:
+        return default if document is None else self._convert(document)
+
+    def _keys(self, ids: Iterable[Id]) -> Any:
+        if self._binding.id is None or isinstance(ids, str) or not isinstance(ids, Iterable):
+            return ids
+        return [self._binding.key(id) for id in ids]
+
+    @forwarder
+    def _pair(self, id: Any, value: T | None) -> tuple[str, Any]:
+        """Return the id and the fields to store. Without a value, `id` is the instance."""
+        binding = self._binding
+        if value is None:
+            value, id = id, binding.own_id(id)
+            if id is None:
+                raise SchemaError(
+                    f"a write to {self._name!r} requires an id and an instance, or an instance "
+                    "whose id field is set. Use add() to generate an id"
+                )
+        elif binding.id is not None:
+            id = binding.key(id)
+            check_same_id(id, binding.own_id(value))
+        return id, binding.fields(self._name, id, value, self._kept, new=False)
+
+    def _new_pair(self, value: T) -> tuple[str, Any]:
+        id = self._binding.own_id(value) or self._binding.new_id()
+        return id, self._binding.fields(self._name, id, value, self._kept, new=True)
+
+    def _filter(self, filter: Filter) -> Any:
+        return stored_filter(self._scope, filter)
+
+    def _query(self, filter: Filter, sort: SortOrder) -> tuple[Any, Any]:
+        return self._filter(filter), stored_sort(self._scope, sort)
+
+    @overload
+    def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
+    @overload
+    def get(self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
+    def get(self, id: Id, default: Any = None, *, consistency: Level = None) -> Any:
+        """Return the instance with this id, or `default`. See `Collection.get`."""
+        convert = self._optional if default is None else partial(self._optional, default=default)
+        return self._call("get", convert, self._binding.key(id), consistency=consistency)
+
+    def get_many(self, ids: Iterable[Id], *, consistency: Level = None) -> list[T | None]:
+        """Return the instances with these ids, None for missing ones. See `Collection.get_many`."""
+        return self._call(
+            "get_many",
+            lambda found: list(map(self._optional, found)),
+            self._keys(ids),
+            consistency=consistency,
+        )
+
+    @forwarder
+    def add(self, value: T, *, ttl: TimeToLive | None = None, consistency: Level = None) -> str:
+        """Insert an instance and return its id. See `Collection.add`.
+
+        The id is generated unless the instance's id field is set. An id that already exists raises
+        `DuplicateKeyError`.
+        """
+        id, fields = self._new_pair(value)
+        if self._binding.id is None:
+            return self._call("add", str, fields, ttl=ttl, consistency=consistency)
+        return self._call("insert", lambda _: id, id, fields, ttl=ttl, consistency=consistency)
+
+    @forwarder
+    def insert(
+        self,
+        id: Id | T,
+        value: T | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> int:
+        """Insert a new document, and return its version. See `Collection.insert`.
+
+        An instance whose id field is set can be passed alone.
+        """
+        return self._call("insert", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
+
+    @forwarder
+    def put(
+        self,
+        id: Id | T,
+        value: T | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> int:
+        """Insert or replace a document, and return its new version. See `Collection.put`.
+
+        An instance whose id field is set can be passed alone. Its version field is ignored.
+        """
+        return self._call("put", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
+
+    @forwarder
+    def replace(
+        self,
+        id: Id | T,
+        value: T | None = None,
+        *,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> int:
+        """Replace an existing document, and return its new version. See `Collection.replace`.
+
+        An instance whose id field is set can be passed alone. Its version field is ignored.
+        """
+        return self._call("replace", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
+
+    @forwarder
+    def update(
+        self,
+        id: Id,
+        fields: Update,
+        *,
+        upsert: bool = False,
+        ttl: TimeToLive | None = None,
+        array_filters: Objects | None = None,
+        consistency: Level = None,
+    ) -> int:
+        """Atomically change fields of a document. See `Collection.update`.
+
+        The result is not validated against the type until the document is read.
+        """
+        key = self._binding.key(id)
+        return self._call(
+            "update",
+            int,
+            key,
+            stored_update(self._scope, fields, key),
+            upsert=upsert or None,
+            ttl=ttl,
+            array_filters=stored_array_filters(self._scope, fields, array_filters),
+            consistency=consistency,
+        )
+
+    @forwarder
+    def delete(self, id: Id, *, consistency: Level = None) -> bool:
+        """Delete a document. Return True if it existed. See `Collection.delete`."""
+        return self._call("delete", bool, self._binding.key(id), consistency=consistency)
+
+    @forwarder
+    def compare_and_swap(
+        self,
+        id: Id | CASRequest,
+        expected: T | Mapping[str, Any] | None = None,
+        value: T | Mapping[str, Any] | None = None,
+        expected_version: int | None = None,
+        replace: bool = False,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> TypedCASResult[T]:
+        """Write a document if it is as expected. See `Collection.compare_and_swap`.
+
+        `expected` and `value` are instances, or dicts of some fields. Without `expected_version`,
+        the version field of `expected` specifies it, or without `expected` that of `value`.
+        """
+        if isinstance(id, CASRequest):
+            request: list[Any] = [*vars(id).values(), consistency]
+            return self.compare_and_swap(*request)
+        binding, key = self._binding, self._binding.key(id)
+        if expected_version is None:
+            expected_version = binding.own_version(value if expected is None else expected)
+        is_insert = expected is None and not expected_version
+        fields: Any = value
+        if isinstance(value, Mapping) and not (replace or is_insert):
+            fields = stored_fields(self._scope, value, key)
+        elif value is not None:
+            fields = self._pair(key, fields)[1]
+        read = partial(binding.read, self._name, key)
+        return self._call(
+            "compare_and_swap",
+            lambda result: TypedCASResult(result, read),
+            key,
+            None if expected is None else stored_fields(self._scope, expected, key),
+            fields,
+            expected_version,
+            replace,
+            ttl,
+            consistency=consistency,
+        )
+
+    def scan(
+        self,
+        prefix: str | None = None,
+        start: str | None = None,
+        end: str | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        *,
+        consistency: Level = None,
+    ) -> Iterator[T]:
+        """Iterate over instances in the order of their ids as strings. See `Collection.scan`."""
+        convert = partial(TypedScan, convert=self._convert)
+        bounds = prefix, start, end
+        return self._call("scan", convert, *bounds, reverse, limit, consistency=consistency)
+
+    @checks_arguments
+    def find(
+        self,
+        filter: Filter = None,
+        sort: SortOrder = None,
+        limit: int | None = None,
+        offset: int = 0,
+        fields: Iterable[str] | None = None,
+        *,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> TypedResult[T]:
+        """Return the matching instances and their ids. See `Collection.find`.
+
+        A field that `fields` omits needs a default value in the type.
+        """
+        return self._call(
+            "find",
+            partial(TypedResult._of, convert=self._convert),
+            *self._query(filter, sort),
+            limit,
+            offset,
+            fields,
+            consistency=consistency,
+            timeout=timeout,
+        )
+
+    @checks_arguments
+    def find_one(
+        self,
+        filter: Filter = None,
+        sort: SortOrder = None,
+        *,
+        fields: Iterable[str] | None = None,
+        consistency: Level = None,
+        timeout: Timeout = None,
+    ) -> T | None:
+        """Return the first matching instance, or None. See `Collection.find_one`."""
+        options = {"fields": fields, "consistency": consistency, "timeout": timeout}
+        convert: Callable[[Any], T | None] = self._optional
+        return self._call("find_one", convert, *self._query(filter, sort), **options)
+
+    def count(
+        self, filter: Filter = None, *, consistency: Level = None, timeout: Timeout = None
+    ) -> int:
+        """Return the number of documents that match a filter. See `Collection.count`."""
+        options = {"consistency": consistency, "timeout": timeout}
+        return self._call("count", int, self._filter(filter), **options)
+
+
+class TypedTransaction(TypedDocuments[T]):
+    """A typed collection within a transaction, as returned by `TypedCollection.in_transaction`.
+
+    Its calls are those of the `Transaction`, so they do not accept `consistency`.
+
+    Attributes:
+        type: The type of the instances.
+    """
+
+    def __init__(self, of: TypedDocuments[T], transaction: Transaction) -> None:
+        super().__init__(of._name, of._binding, of._kept)
+        self._transaction = transaction
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        return partial(getattr(self._transaction, name), self._name)
+
+    def contains(self, id: Id) -> bool:
+        """Return True if the document exists. See `Transaction.contains`."""
+        return self._call("contains", bool, self._binding.key(id))
+
+
+def given(options: dict[str, Any]) -> dict[str, Any]:
+    """Omit the options that have their default. Calls without options take faster paths."""
+    return {name: value for name, value in options.items() if value is not None}

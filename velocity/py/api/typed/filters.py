@@ -1,0 +1,159 @@
+"""Converts the filters and sorts of a typed collection to those of its stored documents."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.foreign import fields_of
+from velocity.py.api.typed import decimals
+from velocity.py.api.typed.expressions import stored_expression
+from velocity.py.api.typed.scope import Scope, require_order
+from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
+from velocity.py.schema.places import LISTS, Place
+
+_ORDERED = frozenset({"$gt", "$gte", "$lt", "$lte", "$mod"})
+
+
+def stored_filter(scope: Scope, filter: Any, literal: bool = False) -> Any:
+    """Return a filter on stored values. Invalid parts stay, for the collection to report.
+
+    With `literal`, a Decimal matches only its own spelling, as in an upsert or an index.
+    """
+    if not isinstance(filter, Mapping):
+        return filter
+    made: dict[Any, Any] = {}
+    more = []
+    for name, value in filter.items():
+        if name in BRANCHES and isinstance(value, (list, tuple)):
+            made[name] = [stored_filter(scope, each, literal) for each in value]
+        elif name == "$expr":
+            made[name] = stored_expression(scope, value)
+        elif not isinstance(name, str) or name.startswith("$"):
+            made[name] = scope.plain(value)
+        else:
+            path, place = scope.locate(name)
+            condition = stored_condition(scope, name, place, value, literal)
+            if path in made:  # the id, under another of its names
+                more.append({path: condition})
+            else:
+                made[path] = condition
+            if isinstance(value, Decimal) and has_operators(condition):
+                if "." not in path and place.element is place:  # they could mislead the `$`
+                    more.append(decimals.bounds(path, value))
+    return {"$and": [made, *more]} if more else made
+
+
+def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal: bool) -> Any:
+    """Return the condition on one field: a value, a pattern or operators."""
+    if not has_operators(given):
+        spellings = None if literal else _spellings(path, place, given)
+        return _operand(place, given) if spellings is None else {"$in": spellings}
+    made: dict[str, Any] = {}
+    for operator, value in given.items():
+        if operator in _ORDERED:
+            require_order(operator, path, place, value)
+            made[operator] = scope.plain(value) if operator == "$mod" else place.encode(value)
+        elif operator == "$not":
+            made[operator] = stored_condition(scope, path, place, value, literal)
+        elif operator == "$elemMatch":
+            made[operator] = element_condition(scope, path, place, value, literal)
+        elif operator in ("$eq", "$ne"):
+            spellings = None if literal else _spellings(path, place, value)
+            if spellings is None:
+                made[operator] = _operand(place, value)
+            else:
+                _add_list(made, path, "$in" if operator == "$eq" else "$nin", spellings)
+        elif operator in ("$in", "$nin", "$all") and isinstance(value, LISTS):
+            _add_list(made, path, operator, _listed(scope, path, place, operator, value, literal))
+        else:
+            made[operator] = scope.plain(value)
+    return made
+
+
+def element_condition(scope: Scope, path: str, place: Place, given: Any, literal: bool) -> Any:
+    """Return the argument of $elemMatch or $pull, which applies to each element of a list."""
+    if isinstance(given, Mapping) and (not has_operators(given) or BRANCHES & given.keys()):
+        return stored_filter(scope.below(place.element), given, literal)
+    return stored_condition(scope, path, place.element, given, literal)
+
+
+def stored_sort(scope: Scope, sort: Any) -> Any:
+    """Return a sort order on stored paths. Raises QueryError if it would be wrong."""
+    order, renamed = [], False
+    for name, direction in sort_of(sort):
+        path, place = scope.locate(name)
+        require_order("sorting", name, place)
+        order.append((path, direction))
+        renamed |= path != name
+    return order if renamed or isinstance(sort, Mapping) else sort  # a dict may cause a warning
+
+
+def reject_decimals(operation: str, path: str, place: Place, value: Any) -> None:
+    """Raise QueryError for a comparison that would tell 1.0 from 1.00."""
+    if _has_decimal(value) and _as_text(place):
+        raise QueryError(
+            f"{operation} is not supported on {path!r}, because Decimal values are stored as "
+            "strings, in which 1.0 differs from 1.00. Use a filter on each Decimal field"
+        )
+
+
+def _has_decimal(value: Any) -> bool:
+    if isinstance(value, LISTS):
+        return any(map(_has_decimal, value))
+    fields = value if isinstance(value, Mapping) else fields_of(value)
+    return isinstance(value, Decimal) if fields is None else _has_decimal(list(fields.values()))
+
+
+def _as_text(place: Place) -> bool:
+    """False if the field has a serializer that stores a Decimal as a number."""
+    return Decimal not in place.classes or isinstance(place.encode(Decimal(1)), str)
+
+
+def _operand(place: Place, value: Any) -> Any:
+    return value if isinstance(value, re.Pattern) else place.encode(value)
+
+
+def _listed(
+    scope: Scope, path: str, place: Place, operator: str, values: Any, literal: bool
+) -> list[Any]:
+    made: list[Any] = []
+    for value in values:
+        if has_operators(value):  # $elemMatch in $all
+            made.append(stored_condition(scope, path, place, value, literal))
+        elif literal or (spellings := _spellings(path, place, value)) is None:
+            made.append(_operand(place, value))
+        elif operator == "$all":
+            made.append(spellings[0])
+        else:
+            made += spellings
+    return made
+
+
+def _add_list(condition: dict[str, Any], path: str, operator: str, values: list[Any]) -> None:
+    if operator == "$in" and operator in condition:
+        raise QueryError(f"$eq and $in cannot be combined on the Decimal field {path!r}. Use $and")
+    condition[operator] = condition.get(operator, []) + values
+
+
+def _spellings(path: str, place: Place, value: Any) -> list[Any] | None:
+    """Return the stored values that equal a Decimal, or None if the value is not one."""
+    number = value
+    if not isinstance(value, Decimal):
+        if type(value) not in (int, float, str):
+            reject_decimals("comparing a list or an object", path, place, value)
+        if Decimal not in place.classes or type(value) not in (int, float, str):
+            return None
+        if type(value) is str and place.classes != [Decimal]:
+            return None
+        with suppress(ArithmeticError):
+            number = Decimal(str(value))
+    if not isinstance(number, Decimal) or not number.is_finite():
+        return None
+    if place.encode(number) != str(number):  # the field has its own serializer
+        return None if number is value else [place.encode(number), value]
+    return [decimals.pattern(number), *decimals.numbers(number)]

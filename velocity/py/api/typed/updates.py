@@ -1,0 +1,97 @@
+"""Converts the updates of a typed collection to those of its stored documents."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import QueryError
+from velocity.py.api.typed.filters import element_condition, reject_decimals, stored_filter
+from velocity.py.api.typed.pipelines import stored_pipeline
+from velocity.py.api.typed.scope import Scope, require_order
+from velocity.py.language.arguments import has_operators
+from velocity.py.schema.places import LISTS, Place
+from velocity.py.schema.stored import stored
+
+_ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul"})
+
+
+def stored_update(scope: Scope, update: Any, id: str | None = None) -> Any:
+    """Return an update of stored values. `id` is that of the document, if it is known."""
+    if isinstance(update, (list, tuple)):
+        return stored_pipeline(scope, update)
+    if not has_operators(update):
+        return stored_fields(scope, update, id)
+    made = {}
+    for operator, changes in update.items():
+        if isinstance(changes, Mapping) and all(isinstance(name, str) for name in changes):
+            made[operator] = dict(_change(scope, operator, *each) for each in changes.items())
+        else:
+            made[operator] = scope.plain(changes)
+    return made
+
+
+def stored_fields(scope: Scope, fields: Any, id: str | None) -> Any:
+    """Return the stored form of some top-level fields, without the id and the version."""
+    binding = scope.binding
+    assert binding is not None
+    if isinstance(fields, Document):
+        fields = fields.fields
+    if isinstance(fields, Mapping):
+        made = {name: scope.root.at(str(name)).encode(each) for name, each in fields.items()}
+    else:
+        made = stored(fields, scope.default)
+    if not binding.specials or not isinstance(made, dict):
+        return made
+    if (own := binding.own_id(fields)) not in (None, id):
+        raise QueryError(f"a document's id cannot be changed (to {own!r:.80})")
+    names = {name for each in binding.specials for name in each.aliases}
+    return {name: each for name, each in made.items() if name not in names}
+
+
+def stored_array_filters(scope: Scope, update: Any, filters: Any) -> Any:
+    """Return the filters for `$[name]`, each of which applies to the elements of its list."""
+    if not isinstance(filters, (list, tuple)) or not has_operators(update):
+        return scope.plain(filters)
+    named = {
+        match[1]: scope.root.at(path[: match.end()])
+        for changes in update.values()
+        if isinstance(changes, Mapping)
+        for path in map(str, changes)
+        for match in re.finditer(r"\$\[(\w+)\]", path)
+    }
+    elements = Scope(scope.unknown(), scope.default, None, named)
+    return [stored_filter(elements, each) for each in filters]
+
+
+def _change(scope: Scope, operator: str, name: str, value: Any) -> tuple[str, Any]:
+    path, place = scope.locate(name)
+    if operator in _ARITHMETIC:
+        require_order(operator, name, place, value)
+    if operator in _ARITHMETIC or operator in ("$set", "$setOnInsert"):
+        return path, place.encode(value)
+    if operator == "$pull":
+        return path, element_condition(scope, name, place, value, literal=False)
+    if operator in ("$addToSet", "$pullAll"):
+        reject_decimals(operator, name, place, value)
+    if operator == "$pullAll" and isinstance(value, LISTS):
+        return path, [place.element.encode(each) for each in value]
+    if operator in ("$push", "$addToSet"):
+        return path, _pushed(scope, name, place.element, value)
+    return path, scope.plain(value)
+
+
+def _pushed(scope: Scope, path: str, element: Place, value: Any) -> Any:
+    if not has_operators(value):
+        return element.encode(value)
+    made = dict(value)
+    if isinstance(value.get("$each"), LISTS):
+        made["$each"] = [element.encode(each) for each in value["$each"]]
+    if isinstance(order := value.get("$sort"), Mapping):
+        for name in map(str, order):
+            require_order("$sort", f"{path}.{name}", element.at(name))
+    elif order is not None:
+        require_order("$sort", path, element)
+    return scope.plain(made)

@@ -1,0 +1,276 @@
+"""The stored form of instances. Pydantic converts the values that have no form of our own.
+
+A value that documents support stays as it is, and those of text_types.py take their text form.
+Inside a pydantic model, any other value is stored as in the model's JSON mode.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from functools import lru_cache, partial
+from typing import Any
+
+from velocity._core.errors import SchemaError
+from velocity._core.foreign import Default, fields_of, plain
+from velocity.py.schema.text_types import written
+
+ROOT = "root"  # the field of a document whose model is not serialized as an object
+PRIMITIVES = frozenset({str, int, float, bool, type(None)})
+
+_INFER: Any = object()  # in place of a JSON form: pydantic derives it from the value's type
+_FOREIGN: Any = object()  # in place of a JSON form: the value is not part of a pydantic model
+
+
+def is_pydantic(model: Any) -> bool:
+    """Whether pydantic validates this class. It cannot restore a field with init=False."""
+    if dataclasses.is_dataclass(model):
+        is_validated = "__pydantic_validator__" in getattr(model, "__dict__", ())
+        return is_validated and all(each.init for each in dataclasses.fields(model))
+    return callable(getattr(model, "model_validate", None))
+
+
+def stored(value: Any, default: Default | None, in_pydantic: bool = False) -> Any:
+    """Return the stored form of a value. Unsupported values stay, for the core to reject.
+
+    Raises SchemaError for a secret.
+    """
+    return _merged(value, _INFER if in_pydantic else _FOREIGN, default)
+
+
+def _merged(value: Any, json: Any, default: Default | None) -> Any:
+    """Return the stored form of a value, given its JSON form."""
+    if type(value) in PRIMITIVES or type(value) is bytes:
+        return value
+    unknown = _FOREIGN if json is _FOREIGN else _INFER
+    if isinstance(value, Mapping):
+        return _object(value, json, unknown, default)
+    if isinstance(value, (list, tuple)) or (isinstance(value, deque) and json is not _FOREIGN):
+        if not isinstance(json, list) or len(json) != len(value):
+            json = [unknown] * len(value)
+        return [_merged(item, form, default) for item, form in zip(value, json, strict=True)]
+    if isinstance(value, datetime):
+        return value.isoformat() if value.tzinfo is None and json is not _FOREIGN else value
+    if is_pydantic(type(value)):
+        return codec_of(type(value)).dump(value, default)
+    if (fields := fields_of(value)) is not None:
+        return _object(fields, json, unknown, default)
+    converted = plain(value, _unchanged)  # numpy scalars
+    if converted is not value or isinstance(value, (str, int, float, bytes)):
+        return converted
+    if default is not None:
+        with suppress(*(() if json is _FOREIGN else (TypeError,))):  # as json.dumps expects
+            converted = default(value)
+    if converted is value and (default is None or json is not _FOREIGN):
+        converted = written(value)
+    if converted is not value:
+        return _merged(converted, unknown, default)
+    return value if json is _FOREIGN else _json_form(value, json)
+
+
+def _unchanged(value: Any) -> Any:
+    return value
+
+
+def _object(value: Mapping[Any, Any], json: Any, unknown: Any, default: Default | None) -> Any:
+    json = json if isinstance(json, dict) else {}
+    if unknown is _FOREIGN or all(isinstance(name, str) for name in value):
+        names = list(value)
+    else:
+        names = list(json if len(json) == len(value) else _json_form(dict.fromkeys(value), _INFER))
+        for name in value:
+            _check_revealed(name, _INFER)
+    pairs = zip(names, value.values(), strict=True)
+    return {name: _merged(item, json.get(name, unknown), default) for name, item in pairs}
+
+
+def _json_form(value: Any, json: Any) -> Any:
+    import pydantic
+    import pydantic_core
+
+    _check_revealed(value, json)
+    if json is not _INFER:
+        return json
+    with suppress(pydantic_core.PydanticSerializationError):
+        return pydantic_core.to_jsonable_python(value)
+    with suppress(pydantic.PydanticUserError, pydantic_core.PydanticSerializationError):
+        return pydantic.TypeAdapter(type(value)).dump_python(value, mode="json")
+    return value
+
+
+def _check_revealed(value: Any, json: Any) -> None:
+    """Reject a secret, unless a serializer has replaced its mask."""
+    if hasattr(value, "get_secret_value") and json in (_INFER, str(value), "*" * 10):
+        raise SchemaError(
+            f"a {type(value).__name__} would be stored as its mask. To store the secret as plain "
+            "text, add a field serializer that returns get_secret_value()"
+        )
+
+
+class PydanticCodec:
+    """Converts between the instances of a pydantic model and their stored form."""
+
+    def __init__(self, model: Any) -> None:
+        import pydantic
+
+        if not getattr(model, "__pydantic_complete__", True) and hasattr(model, "model_rebuild"):
+            model.model_rebuild()
+        self._model, self._adapter = model, pydantic.TypeAdapter(model)
+        self._is_dataclass = dataclasses.is_dataclass(model)
+        self.fields = model.__pydantic_fields__ if self._is_dataclass else model.model_fields
+        config = model.__pydantic_config__ if self._is_dataclass else model.model_config
+        decorators = model.__pydantic_decorators__
+        computed = {name: each.info for name, each in decorators.computed_fields.items()}
+        self._stores_aliases = bool(config.get("serialize_by_alias")) and not self._is_dataclass
+        self._computed = {self.stored_name(*each) for each in computed.items()}
+        self.names = frozenset(self.stored_name(*each) for each in self.fields.items()).union(
+            self._computed
+        )
+        self.is_root = issubclass(model, pydantic.RootModel)
+        self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
+        self._bytes_mode = config.get("val_json_bytes", "utf8")
+
+        nodes = list(_nodes(self._adapter.core_schema, set()))
+        kinds = {node["type"] for node in nodes}
+        # Only then can both modes of validation succeed, with different results.
+        self._is_ambiguous = bool(kinds & {"union", "with-info"})
+        self._round_trip = "json" in kinds or any(map(_rejects_its_computed_fields, nodes))
+        self._validation: dict[str, Any] = {}
+        if tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11):
+            self._validation["by_name"] = True
+            if not self._stores_aliases and any(map(_has_alias_of_another_field, nodes)):
+                self._validation["by_alias"] = False
+
+    def stored_name(self, name: str, field: Any) -> str:
+        """Return the name under which a field is stored."""
+        alias = getattr(field, "serialization_alias", field.alias)
+        return alias if alias and self._stores_aliases else name
+
+    def input_name(self, name: str) -> str:
+        """Return a name under which validation finds a field."""
+        alias = self.fields[name].validation_alias
+        return alias if isinstance(alias, str) and "by_alias" not in self._validation else name
+
+    def read(self, value: Any) -> Any:
+        """Return the instance for a stored value. Raises ValueError if it is invalid."""
+        given = value
+        if self._computed and isinstance(value, dict):  # some models reject them
+            given = {name: each for name, each in value.items() if name not in self._computed}
+        try:
+            instance = self._adapter.validate_python(given, **self._validation)
+        except (TypeError, ValueError, AttributeError) as error:  # a validator may expect JSON
+            try:
+                return self._from_json(given)
+            except ValueError as other:
+                raise min(error, other, key=_error_count) from None
+        if self._is_ambiguous:
+            with suppress(TypeError, ValueError):
+                other_instance = self._from_json(given)
+                if self._stores(other_instance, value) and not self._stores(instance, value):
+                    return other_instance
+        return instance
+
+    def dump(self, instance: Any, default: Default | None) -> Any:
+        """Return the stored form of an instance. Raises SchemaError for a secret."""
+        usual = self._usual_form(instance, default)
+        if default is not None or self._restores(usual, instance):
+            return usual
+        for by_alias in (False, True):  # the model's validators require its JSON form
+            json = self._dump(instance, mode="json", round_trip=True, by_alias=by_alias)
+            if json is not _INFER and json != usual and self._restores(json, instance):
+                if isinstance(usual, dict) and isinstance(json, dict):
+                    for name in usual.keys() & json.keys():
+                        if self._restores({**json, name: usual[name]}, instance):
+                            json[name] = usual[name]
+                return json
+        return usual  # for example, it has an excluded field or a NaN
+
+    def dump_field(self, name: str, value: Any, default: Default | None) -> Any:
+        """Return the stored form of a value of one field, using that field's serializer."""
+        instance = object.__new__(self._model)
+        state = {"extra": None, "private": None, "fields_set": {name}}
+        for attribute, initial in {} if self._is_dataclass else state.items():
+            object.__setattr__(instance, f"__pydantic_{attribute}__", initial)
+        object.__setattr__(instance, name, value)
+        dump = partial(self._dump, instance, round_trip=self._round_trip, warnings=False)
+        if self.is_root:
+            python, json = dump(), dump(mode="json")
+        else:
+            key = self.stored_name(name, self.fields[name])
+            python, json = (
+                each.get(key, _INFER) if isinstance(each, dict) else _INFER
+                for each in (dump(include={name}), dump(include={name}, mode="json"))
+            )
+        return _merged(value if python is _INFER or self._is_dataclass else python, json, default)
+
+    def _usual_form(self, instance: Any, default: Default | None) -> Any:
+        if self._is_dataclass:
+            python = fields_of(instance)
+        elif self._round_trip:
+            python = instance.model_dump(round_trip=True)  # which omits computed fields
+            if self._computed and isinstance(python, dict):
+                python |= instance.model_dump(include=set(self._model.model_computed_fields))
+        else:
+            python = instance.model_dump()
+        if type(python) is dict and PRIMITIVES.issuperset(map(type, python.values())):
+            if not self.may_be_scalar:
+                return python
+        json = self._dump(instance, mode="json", round_trip=self._round_trip, warnings=False)
+        return _merged(python, json, default)
+
+    def _dump(self, instance: Any, **options: Any) -> Any:
+        """Return _INFER if serialization fails, as JSON mode does for arbitrary bytes."""
+        try:
+            return self._adapter.dump_python(instance, **options)
+        except (TypeError, ValueError, AttributeError):
+            return _INFER
+
+    def _from_json(self, value: Any) -> Any:
+        from pydantic_core import to_json
+
+        text = to_json(value, bytes_mode=self._bytes_mode)
+        return self._adapter.validate_json(text, **self._validation)
+
+    def _stores(self, instance: Any, value: Any) -> bool:
+        return bool(self._usual_form(instance, None) == value)
+
+    def _restores(self, value: Any, instance: Any) -> bool:
+        try:
+            return bool(self.read(value) == instance)
+        except (TypeError, ValueError, AttributeError, LookupError):  # from a validator
+            return False
+
+
+codec_of: Callable[[Any], PydanticCodec] = lru_cache(maxsize=512)(PydanticCodec)
+
+
+def _error_count(error: Exception) -> float:
+    """A strict model has errors in Python mode that are only due to the stored form."""
+    return getattr(error, "error_count", lambda: 0)()
+
+
+def _nodes(schema: Any, seen: set[int]) -> Iterator[dict[str, Any]]:
+    """Yield all nodes of a pydantic core schema."""
+    if isinstance(schema, (dict, list, tuple)) and id(schema) not in seen:
+        seen.add(id(schema))
+        if isinstance(schema, dict) and isinstance(schema.get("type"), str):
+            yield schema
+        for each in schema.values() if isinstance(schema, dict) else schema:
+            yield from _nodes(each, seen)
+
+
+def _rejects_its_computed_fields(node: Mapping[str, Any]) -> bool:
+    model: Any = node.get("cls")
+    has_computed = bool(getattr(model, "model_computed_fields", None))
+    return has_computed and model.model_config.get("extra") in ("allow", "forbid")
+
+
+def _has_alias_of_another_field(node: Mapping[str, Any]) -> bool:
+    fields = node.get("fields", {}) if node["type"] == "model-fields" else {}
+    aliases = ((name, each.get("validation_alias")) for name, each in fields.items())
+    return any(
+        isinstance(alias, str) and alias != name and alias in fields for name, alias in aliases
+    )
