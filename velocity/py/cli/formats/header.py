@@ -95,7 +95,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
             notes.append(f"skipped {at} {'row' if at == 1 else 'rows'} above the header")
         rows = rows[at:]
     header = _header(rows[0], _names(rows[0].cells), unit)
-    if not _has_units(rows[1:]):
+    if not _has_units([row for row in rows if row.cells != rows[0].cells]):
         return header
     units = " ".join(filter(None, _names(rows[1].cells)))
     notes.append(f"skipped a row of units below the header: {units}")
@@ -167,9 +167,11 @@ def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadO
     others = [row for row in above if not _is_comment(row)]
     pairs = [row for row in others if filled(row.cells) > 1]
     if not pairs:
-        return is_evident or all(map(_is_title, others))
-    are_facts = all(_first_value(row.cells).endswith(":") for row in pairs)
-    return are_facts or (is_evident and len(pairs) == 1 and 2 * _size(pairs[0]) <= _size(header))
+        recurs = any(set(_names(header.cells)).intersection(row.cells) - {""} for row in below)
+        return is_evident or (all(map(_is_title, others)) and not recurs)
+    if all(_first_value(row.cells).endswith(":") for row in pairs):  # such as "Account:", 12
+        return True
+    return is_evident and len(pairs) == 1 and 2 * filled(pairs[0].cells) <= _size(header)
 
 
 def _is_title(row: Row) -> bool:
@@ -208,8 +210,12 @@ def _value_in(row: Row, below: list[Row], options: ReadOptions) -> str | None:
     """Return a cell that shows that the row is data: a number, or one like all those below it."""
     if any(map(options.is_id, row.cells)):
         return None
-    for at, cell in enumerate(map(str.strip, row.cells)):
-        form = _form(cell)
+    cells = [cell.strip() for cell in row.cells]
+    forms = list(map(_form, cells))
+    has_years = forms.count("year") > 1  # as names
+    for at, (cell, form) in enumerate(zip(cells, forms)):
+        if form == "year" and has_years:
+            continue
         if form not in ("", "year") and _NUMBER.fullmatch(cell[:200]):
             return cell
         if form and set(map(_form, _column(below, at))) == {form}:
@@ -246,18 +252,19 @@ def _comment_error(row: Row, unit: str) -> InputError:
 
 
 def _has_units(rows: list[Row]) -> bool:
-    """Return whether the first row has only units, each above numbers, and lacks a row's label."""
+    """Return whether the first row has units above numbers, and no label in the first column."""
     if len(rows) < 2:
         return False
-    units, others = _names(rows[0].cells), rows[1:]
-    for at, text in enumerate(units):
-        if text:
-            is_unit = len(text) <= 30 and text.isprintable() and _UNIT.fullmatch(text)
-            shapes = set(map(shape_of, _column(others, at))) or {TEXT}
-            if not is_unit or any(shape.kind not in NUMBERS for shape in shapes):
-                return False
-    units += [""] * (len(others[0].cells) - len(units))
-    return any(len(_column(others, at)) == len(others) for at, text in enumerate(units) if not text)
+    units = {at: text for at, text in enumerate(_names(rows[0].cells)) if text not in ("", "-")}
+    if not units or not filled(rows[1].cells[: min(units)]):
+        return False
+    for at, text in units.items():
+        if len(text) > 30 or not text.isprintable() or not _UNIT.fullmatch(text):
+            return False
+        shapes = set(map(shape_of, _column(rows[1:], at))) or {TEXT}
+        if any(shape.kind not in NUMBERS for shape in shapes):
+            return False
+    return True
 
 
 def totals_columns(cells: Sequence[str], rows: int, counts: Sequence[int]) -> list[int] | None:

@@ -110,7 +110,9 @@ class Tokenizer:
         if text.count(dialect.separator) < COLUMNS_MAX:
             return
         separator, quote = re.escape(dialect.separator), re.escape(dialect.quote)
-        quoted = f"|(?<![^{separator} ])(?:{quote}[^{quote}]*{quote}?){{1,1000}}" if quote else ""
+        quoted = (
+            f"|(?<![^{separator}{quote} ])(?:{quote}[^{quote}]*{quote}?){{1,1000}}" if quote else ""
+        )
         found = re.finditer(f"({separator}){quoted}", text)
         if next(islice((each for each in found if each[1]), COLUMNS_MAX - 1, None), None):
             raise CorruptInputError(f"a row must have at most {COLUMNS_MAX:,} cells")

@@ -1,0 +1,286 @@
+"""import loses nothing by guessing, reports what it guessed, and lets options override it."""
+
+from __future__ import annotations
+
+import functools
+import io
+import json
+import re
+from datetime import datetime, timezone
+
+import pytest
+
+from support.importing import imported
+
+
+@pytest.fixture
+def load(tmp_path):
+    return functools.partial(imported, tmp_path)
+
+
+def column_file(cells, separator=","):
+    return f"k{separator}v\n" + "".join(f'x{separator}"{cell}"\n' for cell in cells)
+
+
+KEPT = {
+    "leading zeros": ["008.45", "250.5"],
+    "a leading zero and a sign": ["-01.5", "2.5"],
+    "a leading zero and a comma": ["01,5", "2,5"],
+    "one number in two spellings": ["1.10", "3.2", "1.1"],
+    "IP addresses": ["192.168.100.200", "172.217.168.110"],
+    "more digits than a float": ["0.5", "12345678901234567.89"],
+    "an odd integer with decimals": ["0.5", "9007199254740993.0"],
+    "a long integer with separators": ["1,234.5", "12,345,678,901,234,567,890"],
+    "5000 digits": ["1", "9" * 5000],
+    "nanoseconds": ["2024-01-01T00:00:00.123456789Z"],
+    "an invalid offset": ["2024-01-01T00:00:00+01:99"],
+}
+
+
+@pytest.mark.parametrize("separator", [",", ";"])
+@pytest.mark.parametrize("what", KEPT)
+def test_column_that_would_lose_information_is_strings(what, separator, load):
+    assert load(column_file(KEPT[what], separator)).column("v") == KEPT[what]
+
+
+CONVERTED = {  # the cells, the delimiter, the values and the note
+    "fixed decimals": (["1.10", "2.25", "3"], ",", [1.1, 2.25, 3.0], ""),
+    "17 digits": (["0.10000000000000001", "1.000000000000000056e-01"], ",", [0.1, 0.1], ""),
+    "maybe versions": (["3.9", "3.10"], ",", [3.9, 3.1], "'3.10' in line 3 loses its trailing"),
+    "decimal commas": (["1,5", "2"], ";", [1.5, 2.0], "'1,5' in line 2 .* a decimal comma"),
+    "thousands": (["1,250", "30"], ",", [1250, 30], "'1,250' in line 2 .* thousands separators"),
+    "both marks": (["1.250,5", "2,5"], ",", [1250.5, 2.5], "thousands separators"),
+    "lists": (["1,2", "3,4"], ",", ["1,2", "3,4"], "may be a list or a code.*--decimal ','"),
+    "dates": (["13/02/2024"], ",", ["2024-02-13"], "order dmy because of '13/02/2024' in line 2"),
+    "dates with points": (["03.04.2024"], ",", ["2024-04-03"], "Use --dates mdy"),
+    "the month first": (["03.04.2024", "03.13.2024"], ",", ["2024-03-04", "2024-03-13"], "mdy"),
+}
+
+
+@pytest.mark.parametrize("what", CONVERTED)
+def test_conversions_are_reported(what, load):
+    cells, separator, values, note = CONVERTED[what]
+    outcome = load(column_file(cells, separator))
+    assert repr(outcome.column("v")) == repr(values)
+    assert re.search(note, outcome.messages) and bool(note) == bool(outcome.messages)
+
+
+def test_each_column_has_its_own_decimal_mark(load):
+    assert load("a;b\n1,5;2.5\n1,250;1.250\n").rows == [
+        {"a": 1.5, "b": 2.5},
+        {"a": 1.25, "b": 1.25},
+    ]
+    assert load("ip,kg\n192.168.100.200,1.250\n").column("kg") == [1.25]
+    lists = 'shelves,kg\n"1,2",1.250\n'
+    assert load(lists, "--types shelves=string").rows == [{"shelves": "1,2", "kg": 1.25}]
+
+
+def test_the_last_row_of_a_long_file_decides_the_type(load):
+    outcome = load("k,v\n" + f"{'x' * 200},7\n" * 3000 + "y,007\n")
+    assert set(outcome.column("v")) == {"7", "007"}
+    assert outcome.messages.count("\n") == 1 and "line 3002 has '007'" in outcome.messages
+
+
+AMBIGUOUS = {  # the file, a part of the error, the options that settle it, and the first document
+    "lists and weights": (
+        'a,kg\n"1,2",1.250\n', "--decimal", "--decimal .", {"a": "1,2", "kg": 1.25},
+    ),
+    "irregular lists": (
+        "a;kg\n1,2;1.250\n7,10;2.500\n", "--decimal", "--types kg=string", {"a": 1.2, "kg": "1.250"},
+    ),
+    "addresses": (
+        "a;kg\n192.168.100.200;1.250\n", "--decimal", "--decimal .",
+        {"a": "192.168.100.200", "kg": 1.25},
+    ),
+    "one column": ("tags\nred;green\nblue;tan\n", "--separator", "--separator ,", {"tags": "red;green"}),
+    "a long name": (
+        "list of tags\nred|tan\ntan|blue\n", "--separator", "--separator ,", {"list of tags": "red|tan"},
+    ),
+    "facts": (
+        "Account;Main\nPeriod;March\n\nday;text;sum\n1;rent;-7\n", "--header-row 4",
+        "--header-row 4", {"day": 1, "text": "rent", "sum": -7},
+    ),
+    "a comment": ("# Friday, by Ann\na,b\nx,y\n", "comment", "--header-row 2", {"a": "x", "b": "y"}),
+    "a commented header": ("# a,b\n1,2\n", "comment", "--header-row 1 --header a,b", {"a": 1, "b": 2}),
+    "times": (
+        "2024-03-01T10:00:00Z,x\n", "--header", "--header a,b --types a=string",
+        {"a": "2024-03-01T10:00:00Z", "b": "x"},
+    ),
+    "emails": ("a@x.org,Ann\nb@x.org,Bo\n", "--header", "--header a,b", {"a": "a@x.org", "b": "Ann"}),
+    "codes": ("u1,Ann\nu2,Bo\n", "--header", "--header a,b", {"a": "u1", "b": "Ann"}),
+    "numbers as names": ("k,200\na,5\n", "--header-row 1", "--header-row 1", {"k": "a", "200": 5}),
+    "quotes as text": ('k\tv\n1\t"a\n2\tb"\n', "--quote none", "--quote none", {"k": 1, "v": '"a'}),
+    "quotes as quotes": ('k\tv\n1\t"a\n2\tb"\n', "--quote", "--quote '\"'", {"k": 1, "v": "a\n2\tb"}),
+    "a quote in a title": ('"A" list\nk,v\n1,2\n', "--quote", "--header-row 2", {"k": 1, "v": 2}),
+    "an encoding": (b"k\n1\n\xe5\n", "line 3: .*--encoding", "--encoding cp1252", {"k": "1"}),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("what", AMBIGUOUS)
+def test_ambiguous_file_is_rejected_before_writing(what, load):
+    content, error, options, first = AMBIGUOUS[what]
+    outcome = load(content)
+    assert (outcome.code, outcome.documents) == (2, None) and re.search(error, outcome.messages)
+    assert load(content, options).rows[0] == first
+
+
+ALL_DATA = {
+    "a row without digits": "user,email\nadmin,\nu1,a1@x.org\nu2,b2@x.org\n",
+    "words above numbers": "name,a\n,absent\nAnn,1\nBo,2\n",
+    "a size": "size,n\nL,\n1,2\n3,4\n",
+    "a row named total": "name,unit,n\na,x,1\nb,y,2\ntotal,,9\n",
+    "one sum of two": "name,unit,n,m\na,x,1,1\nb,y,2,1\ntotal,,3,5\n",
+    "a total without numbers": "word,kind\ncat,n\ndog,n\nsum,\n",
+    "an unnamed index": ",a\nx,foo\ny,bar\n",
+    "short rows": "a,b,c\nx\ny\nz,1,2\nw,3,4\n",
+    "a name as a value": "name\nname\nAnn\n",
+    "years as names": "k,2020,2021\na,1950,2010\n",
+    "an export": "_id,town,sold\na,Oslo,3\nb,Rome,4\ntotal,,7\n_id,town,sold\n",
+}
+
+
+@pytest.mark.parametrize("what", ALL_DATA)
+def test_no_data_row_is_dropped(what, load):
+    outcome = load(ALL_DATA[what])
+    assert (outcome.code, len(outcome.rows)) == (0, ALL_DATA[what].count("\n") - 1)
+
+
+def test_a_wide_row_is_not_the_header(load):
+    outcome = load("name,note\nAnn,fine\nBob,tea, coffee, juice\nJo,ok\n")
+    assert outcome.code == 2 and "line 3: the row has 4 cells" in outcome.messages
+    assert outcome.rows == [{"name": "Ann", "note": "fine"}]
+
+
+REPORTED = {  # each file has the same two rows
+    "a;b\n1;x\n2;y\n": "the delimiter is a semicolon",
+    "a, b\n1, x\n2, y\n": "spaces after the delimiters are skipped",
+    "a,b\n1,x\n2,y\n".encode("utf-16"): "the encoding is UTF-16",
+    "Stock\na,b\n1,x\n2,y\n": "skipped 1 row above the header",
+    "# one, two, three\n# four\na,b\n1,x\n2,y\n": "skipped 2 rows above the header",
+    "a,b\n1,x\na,b\n2,y\n": "line 3: skipped a repetition of the header",
+    '\ufeff"a",b\n1,x\n\ufeff"a",b\n2,y\n': "line 3: skipped a repetition of the header",
+}
+
+
+@pytest.mark.parametrize("content", REPORTED, ids=range(len(REPORTED)))
+def test_layout_decisions_are_reported(content, load):
+    outcome = load(content)
+    assert outcome.rows == [{"a": 1, "b": "x"}, {"a": 2, "b": "y"}]
+    assert REPORTED[content] in outcome.messages
+
+
+def test_doubtful_rows_are_reported(load):
+    assert "line 3: the row has fewer cells" in load("a,b,c\n1,2,3\n4,5").messages
+    assert "line 2: a quoted cell spans lines" in load('a,b\n1,"x\n2,y"\n').messages
+    assert "line 4 resembles a row of totals" in load(ALL_DATA["a row named total"]).messages
+    assert "line 3: the row repeats the header in another" in load("a,b\n1,2\nb,a\n3,4\n").messages
+    assert "apostrophe" in load("a,b\n'=1,2\n").messages
+
+
+SHEET = [
+    ["Harvest"], ["field", "owner", "area"], [None, None, "ha"], ["North", "Ann", 2.5],
+    ["field", "owner", "area"], ["South", "Bo", 1.5], ["Total", None, 4],
+]  # fmt: skip
+
+
+def file_of(rows, format):
+    if format == "csv":
+        return "".join(",".join(str(cell or "") for cell in row) + "\n" for row in rows)
+    book, file = pytest.importorskip("openpyxl").Workbook(), io.BytesIO()
+    for row in rows:
+        book.active.append(row)
+    book.save(file)
+    return file.getvalue()
+
+
+@pytest.mark.parametrize("format", ["csv", "xlsx"])
+def test_layout_guesses_can_be_turned_off(format, load):
+    content, name = file_of(SHEET, format), f"file.{format}"
+    assert load(content, "", name).column("area") == [2.5, 1.5]
+    assert load(content, "--header-row 3 --header f,o,a", name).column("f")[0] == "North"
+    kept = load(content, "--no-guess --header-row 2", name)
+    assert kept.column("field") == [None, "North", "field", "South", "Total"]
+    assert "empty or missing" in load(content, "--header-row 9", name).messages
+    wrong_sum = file_of([*SHEET[:-1], ["Total", None, 5]], format)
+    assert load(wrong_sum, "", name).column("area") == [2.5, 1.5, 5]
+
+
+def test_no_guess_takes_the_text_as_it_is(load):
+    content = 'a;b, c\r\n\'=1,"1\r\n2"\r\n 3,4\r\n'
+    outcome = load(content, "--no-guess")
+    assert outcome.rows == [{"a;b": "'=1", " c": "1\r\n2"}, {"a;b": " 3", " c": "4"}]
+    assert load("a,b\n1,2\n", "--no-guess --types auto,b=float").rows == [{"a": 1, "b": 2.0}]
+
+
+def test_other_quotes(load):
+    assert load("a,b\n'x,y','it''s'\n", ["--quote", "'"]).rows == [{"a": "x,y", "b": "it's"}]
+
+
+TEXTS = {"s": "1.10", "i": "007", "f": "+2", "b": "yes", "d": "03.04.2024", "t": "2024-01-01T00:00Z", "j": "[1]", "n": "-"}  # fmt: skip
+TYPED = {
+    "s": "1.10", "i": 7, "f": 2.0, "b": True, "d": "2024-03-04",
+    "t": datetime(2024, 1, 1, tzinfo=timezone.utc), "j": [1], "n": None,
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("format", ["csv", "xlsx", "json"])
+def test_types_and_nulls_apply_to_every_format(format, load):
+    rows = [list(TEXTS), list(TEXTS.values())]
+    content = json.dumps(TEXTS) if format == "json" else file_of(rows, format)
+    options = "--types s=string,i=int,f=float,b=bool --types d=date,t=datetime,j=json --dates mdy"
+    outcome = load(content, f"{options} --null -", f"file.{format}")
+    assert (repr(outcome.rows), outcome.messages) == (repr([TYPED]), "")
+    assert "column 's' must be a 64-bit" in load(content, "--types s=int", f"f.{format}").messages
+    assert "'x'" in load(content, "--types x=int", f"file.{format}").messages
+
+
+def test_only_rows_with_a_cell_of_the_wrong_type_are_skipped(load):
+    outcome = load("k,v\na,1\nb,x\nc,3\nd,1.5\n", "--types v=int --on-error skip")
+    assert (outcome.code, outcome.column("v")) == (1, [1, 3])
+    assert "line 3: column 'v'" in outcome.messages and "line 5: column 'v'" in outcome.messages
+
+
+@pytest.mark.parametrize(
+    "options",
+    ["--types a", "--types a=big", "--quote ab", "--quote ,", "--header-row 0", "--encoding hex"],
+)
+def test_invalid_options(options, load):
+    outcome = load("a,b\n1,2\n", f"--separator , {options}")
+    assert (outcome.code, outcome.documents, outcome.messages.count("\n")) == (2, None, 1)
+
+
+def test_options_without_effect_are_reported(load):
+    messages = load('{"a": 1}', "--header-row 2 --dates dmy", "file.json").messages
+    assert "--header-row has no effect on json" in messages and "--dates has no effect" in messages
+
+
+@pytest.mark.parametrize(
+    "ids", [["1.0", "2.5"], ["1", "1.0"], ["1,250", "true"], ["2024-01-01T00:00Z"], ["03/04/2024"]]
+)
+def test_ids_are_taken_as_they_are_written(ids, load):
+    assert list(load(column_file(ids), "--id-field v").documents) == ids
+
+
+@pytest.mark.parametrize("format", ["csv", "xlsx", "json"])
+def test_dotted_names_are_reported_or_nested(format, load):
+    fields, name = {"at.city": "Oslo", "at.zip.n": 1, "No.": 2}, f"file.{format}"
+    rows = [list(fields), list(fields.values())]
+    content = json.dumps(fields) if format == "json" else file_of(rows, format)
+    flat, nested = load(content, "", name), load(content, "--nest --id-field at.city", name)
+    assert flat.rows == [fields] and "('at.city', 'at.zip.n', 'No.'). Use --nest" in flat.messages
+    assert nested.documents == {"Oslo": {"at": {"city": "Oslo", "zip": {"n": 1}}, "No.": 2}}
+    assert "('No.'). Rename" in nested.messages
+
+
+def test_fields_are_never_merged(load):
+    outcome = load("a,a.b\n,1\n2,\n3,4\n", "--nest")
+    assert outcome.rows == [{"a": {"b": 1}}, {"a": 2}] and "line 4: --nest" in outcome.messages
+    assert "would merge" in load('{"a": 1, "a ": 2}', "--clean", "file.json").messages
+
+
+def test_resuming_counts_rows_and_repeated_ids(load):
+    content = "k,v\n" + "".join(f"{n % 1500},x \n" for n in range(2500))
+    outcome = load(content, "--id-field k")
+    assert len(outcome.rows) == 1500 and "1000 of 2500 lines repeat" in outcome.messages
+    assert "2500 fields contain surrounding spaces" in outcome.messages
+    assert load(content, "--skip 2498").column("k") == [998, 999]
