@@ -139,6 +139,7 @@ nav:
       - reference/aggregation-operators.md
       - reference/errors.md
       - reference/cli.md
+      - reference/shell.md
       - Python API:
           - reference/api/database.md
           - reference/api/collection.md

@@ -97,16 +97,6 @@ def test_interval_and_its_alias():
         assert parser.parse_args(["top", option, "5"]).interval == 5
 
 
-@pytest.mark.parametrize(("shell", "dashes"), [("bash", "--"), ("zsh", "--"), ("fish", "-l ")])
-def test_completion_offers_only_current_names(shell, dashes, output):
-    script = output("completion", shell)
-    assert "aggregate" in script and f"{dashes}interval" in script
-    assert f"{dashes}every" not in script
-    assert "query)" not in script and "-a query" not in script
-    lines = [line for line in script.splitlines() if "verify)" in line or "from verify" in line]
-    assert lines and "connect" not in "".join(lines)
-
-
 def test_text_hides_aliased_keys_and_json_has_both(output):
     text, counters = output("stats"), json.loads(output("stats", "--json"))
     assert "memory_overhead" in text and "memory_beside_cache" not in text

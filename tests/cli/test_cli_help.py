@@ -56,6 +56,7 @@ def test_compatibility_options_are_listed_apart(name):
     listed = re.findall(r"^  (--[\w-]+)", group, re.MULTILINE)
     assert set(listed) == FOR_COMPATIBILITY.get(name, set())
     assert not set(listed) & set(COMMANDS[name].visible_options)
+    assert not [option for option in listed if option in COMMANDS[name].format_usage()]
 
 
 def test_every_command_is_listed_in_one_group():
@@ -89,6 +90,10 @@ def shop(tmp_path, monkeypatch):
     monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
     with velocity.open("shop") as db:
         db.create_collection("users").put("ada", {"age": 36, "city": "Oslo"})
+        db["users"].create_index("age")
+        db.create_collection(
+            "articles", velocity.Schema().add_field("title", "string", fulltext=True)
+        )
         db.queue("emails").put({"to": "ada@example.com"}, id="welcome-ada")
     Path("people.csv").write_text("email,age\nada@example.com,36\n")
 
@@ -107,6 +112,8 @@ WRITERS = {
 def test_examples_without_a_server_run(example, shop, monkeypatch):
     if "simulate" in example:
         pytest.importorskip("pysyncobj")
+    if "velocity search" in example:
+        pytest.importorskip("tantivy")
     monkeypatch.setattr(sys, "stdin", io.StringIO("count users\n"))  # for the shell
     for file, writer in WRITERS.items():
         if file in example and writer != example:

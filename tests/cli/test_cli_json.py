@@ -12,7 +12,9 @@ from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
-WITHOUT_JSON = {"cluster", "colonyos", "completion", "delete", "drop", "export", "queue", "shell"}
+WITHOUT_JSON = {
+    "cluster", "colonyos", "completion", "delete", "drop", "export", "index", "queue", "shell",
+}  # fmt: skip
 
 PRINTING = {
     "status": (["status"], {"ok": True, "documents": 3, "collections": 1, "in_use": None}),
@@ -21,6 +23,8 @@ PRINTING = {
     "verify": (["verify"], {"ok": True, "errors": []}),
     "get": (["get", "users", "u1"], {"n": 1}),
     "put": (["put", "users", "u1", '{"n": 5}'], {"id": "u1", "version": 2}),
+    "update": (["update", "users", "u1", '{"n": 5}'], {"id": "u1", "version": 2}),
+    "watch": (["watch", "users", "--since", "0", "--limit", "1"], {"kind": "insert", "id": "u0"}),
     "scan": (["scan", "users", "--limit", "1"], {"id": "u0", "fields": {"n": 0}}),
     "find": (["find", "users", '{"n": 2}'], {"id": "u2", "fields": {"n": 2}}),
     "count": (["count", "users", '{"n": {"$gt": 0}}'], {"count": 2}),
@@ -95,6 +99,7 @@ def test_every_command_is_covered():
     commands = make_parser().visible_commands
     assert set(commands) - WITHOUT_JSON == {
         *PRINTING,
+        "search",  # test_cli_data_commands.py runs it
         "serve",
     }  # tests/served/test_page.py runs serve
     for name in set(commands) - WITHOUT_JSON:

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import json
+import re
+import subprocess
 import sys
+from datetime import datetime, timezone
 
 import pytest
 
 import velocity
 from support.processes.terminal import run_on_terminal
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.common.table import one_line, print_table, width_of
+from velocity.py.cli.common.values import print_rows
 
 
 @pytest.fixture
@@ -119,7 +124,44 @@ def test_control_characters_are_escaped(capsys):
     assert width_of("東e\u0301x") == 4
 
 
-def test_tables_are_never_wider_than_the_terminal(capsys, monkeypatch):
+@pytest.fixture(params=["rich", "plain"])
+def renderer(request, monkeypatch):
+    if request.param == "plain":
+        monkeypatch.setitem(sys.modules, "rich.console", None)
+
+
+def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "100")
+    time = datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
+    rows = [{"id": "[b]x[/b] :cat:", "n": 2**62, "at": time}, {"id": "東京", "n": 5, "at": [time]}]
+    print_rows(rows, leading=[{"id": "a"}, {"id": "\x1b[2J"}])
+    assert [line.rstrip() for line in capsys.readouterr().out.splitlines()] == [
+        "_id      id                                n  at",
+        "───────  ──────────────  ───────────────────  ────────────────────────",
+        "a        [b]x[/b] :cat:  4611686018427387904  2024-02-29 12:00:00Z",
+        '\\x1b[2J  東京                              5  ["2024-02-29 12:00:00Z"]',
+    ]
+
+
+def test_colour_on_a_terminal_never_comes_from_a_document(data):
+    fields = {"n": 7, "text": "[red]a\x1b[41m\x9b41m\u202e"}
+    assert main(["put", "users", "x", json.dumps(fields)]) == 0
+    table = on_terminal("find", "users", '{"n": 7}', colour=True)[1]
+    assert "\x1b[36m7" in table and r"[red]a\x1b[41m\x9b41m\u202e" in table
+    coloured = on_terminal("get", "users", "x", colour=True)[1]
+    plain = re.sub(r"\x1b\[[\d;]*m", "", coloured)
+    assert plain != coloured and plain.isascii() and json.loads(plain) == fields
+
+
+def test_output_to_a_pipe_does_not_import_the_extra(data):
+    program = (
+        "import sys; from velocity.py.cli import main; main(['find', 'users']);"
+        "sys.exit(bool({'json5', 'prompt_toolkit', 'rich', 'shtab'} & sys.modules.keys()))"
+    )
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=DEADLINE)
+
+
+def test_tables_are_never_wider_than_the_terminal(renderer, capsys, monkeypatch):
     rows = [["a" * 50, "東" * 50, "c"], ["", "b", "x" * 500]]
     for columns in range(8, 140):
         monkeypatch.setenv("COLUMNS", str(columns))

@@ -17,8 +17,6 @@ from support.queues import HOUR, abandon, counted
 from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.data import queues
-from velocity.py.cli.program import make_parser
-from velocity.py.cli.tools.shell import _available, _Prompt
 
 CONTROLS = "a\x1b[2J\x9b\x7f\u202e\t\n\r\aå"
 COUNTS = {"delayed": 1, "ready": 2, "held": 1, "done": 1, "dead": 2}
@@ -237,10 +235,6 @@ def test_in_the_shell(emails, monkeypatch, capsys, tmp_path):
     monkeypatch.setattr(sys, "stdin", io.StringIO("queue\nqueue revive emails bounced\n"))
     assert main(["shell", "-d", str(tmp_path / "data")]) == 0
     assert re.fullmatch("emails\t.*\nrevived 1 job\n", capsys.readouterr().out)
-    prompt = _Prompt(_available(make_parser()), lambda: ["emails"], False)
-    assert "revive" in prompt.choices(["queue"], "")
-    assert prompt.choices(["queue", "dead"], "") == ["emails"]
-    assert "--limit" in prompt.choices(["queue", "dead", "emails"], "--")
 
 
 def test_a_read_only_role_inspects_its_queues(run, records, monkeypatch):

@@ -89,8 +89,8 @@ def error_of(tmp_path, monkeypatch, capsys):
             "velocity completion: argument shell: invalid choice 'bsh'. Did you mean 'bash'?",
         ),
         ("scan users --limit x", "velocity scan: argument --limit: must be an integer, got 'x'"),
-        ("shell shop", "velocity shell: unexpected argument 'shop'. Did you mean -d shop?"),
-        ("shell -d shop users", "velocity shell: unexpected argument 'users'"),
+        ("stats shop", "velocity stats: unexpected argument 'shop'. Did you mean -d shop?"),
+        ("stats -d shop users", "velocity stats: unexpected argument 'users'"),
         ("bench shop", "velocity bench: unexpected argument 'shop'"),
     ],
 )

@@ -73,7 +73,6 @@ def test_the_shell_does_not_show_a_password(monkeypatch, capsys):
 
 
 def test_the_history_omits_lines_with_a_password(tmp_path):
-    pytest.importorskip("readline")
     lines = f"count users\nstats --connect {URLS[0]}\nexit\n".encode()
     command = [sys.executable, "-m", "velocity", "shell", "-d", "shop"]
     run_on_terminal(command, answer=lines, env=os.environ | {"XDG_STATE_HOME": str(tmp_path)})

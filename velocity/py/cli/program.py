@@ -14,6 +14,7 @@ import sys
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import NoReturn
 
 from velocity import __version__
@@ -23,16 +24,25 @@ from velocity._core.errors import (
     StorageError,
     VelocityError,
 )
-from velocity.py.cli.admin import backup, cluster, maintenance, top
+from velocity.py.cli.admin import backup, cluster, maintenance, statistics, top
 from velocity.py.cli.colonyos import commands as colonyos
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import MANIFEST
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
-from velocity.py.cli.common.options import add_aliases, warn_of_unused_flags
+from velocity.py.cli.common.options import add_aliases, resolve_place, warn_of_unused_flags
 from velocity.py.cli.common.settings import warn_of_unread_variables
-from velocity.py.cli.data import collections, documents, queries, queues
+from velocity.py.cli.data import (
+    collections,
+    documents,
+    indexes,
+    queries,
+    queues,
+    search,
+    update,
+    watch,
+)
 from velocity.py.cli.serving import serve, token
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
 from velocity.py.cli.transfer import copying, exporting, importing
@@ -76,21 +86,25 @@ def make_parser() -> Parser:
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
         bench, demo, cluster, simulate, top, token, colonyos, queues,
+        statistics, indexes, update, search, watch,
     ):  # fmt: skip
         module.add_commands(commands)
     completion.add_commands(commands, parser)
-    shell.add_commands(commands, parser, main)
+    shell.add_commands(commands, parser, partial(_run, parser))
     add_aliases(commands)
     parser.add_argument_group("commands", command_list(parser.commands))
     return parser
 
 
-def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    parser = make_parser()
+def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespace:
     options, extra = parser.parse_known_args(arguments)
     command = parser.commands[options.command]
     if command.commands:
         command = command.commands[options.action]
+    try:
+        resolve_place(options)
+    except InputError as error:
+        command.error(str(error))
     if extra:
         message = f"unexpected argument {extra[0]!r:.80}"
         if options.on_database and not (options.data_dir or getattr(options, "connect", None)):
@@ -109,7 +123,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     if sys.stderr is None:  # stderr is closed, so discard messages
         sys.stderr = open(os.devnull, "w")
-    options = _parse(arguments)
+    return _run(make_parser(), arguments)
+
+
+def _run(parser: Parser, arguments: Sequence[str] | None) -> int:
+    options = _parse(parser, arguments)
     command = f"velocity {options.command}"
     try:
         if sys.stdout is None:

@@ -1,16 +1,12 @@
-"""The commands status, stats, compact and verify."""
+"""The commands compact and verify."""
 
 from __future__ import annotations
 
 import argparse
-import json
-from collections.abc import Iterator, Mapping
 from typing import Any
 
-from velocity._core.engine import directory_owner
-from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.verify import verify
-from velocity.py.cli.common.database import check_exists, open_database
+from velocity.py.cli.common.database import check_exists
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import (
@@ -18,25 +14,12 @@ from velocity.py.cli.common.options import (
     add_database,
     add_files,
     add_json,
-    address_of_server,
     data_dir,
 )
-from velocity.py.monitoring.measured import figures, health_and_figures
-from velocity.py.runtime.aliases import without_aliases
+from velocity.py.cli.common.writing import open_for_writing
 
 
 def add_commands(commands: Any) -> None:
-    status = add_command(
-        commands,
-        "status",
-        run_status,
-        "run health checks",
-        ["status -d shop"],
-        "Also reports which process has the database open. Exits with 1 if it is unhealthy.",
-    )
-    stats = add_command(
-        commands, "stats", run_stats, "print database statistics", ["stats -d shop --json"]
-    )
     compact = add_command(
         commands,
         "compact",
@@ -44,9 +27,8 @@ def add_commands(commands: Any) -> None:
         "reclaim the disk space of overwritten and deleted documents",
         ["compact -d shop"],
     )
-    for parser in (status, stats, compact):
-        add_database(parser)
-        add_json(parser)
+    add_database(compact)
+    add_json(compact)
 
     parser = add_command(
         commands,
@@ -60,50 +42,8 @@ def add_commands(commands: Any) -> None:
     add_json(parser)
 
 
-def run_status(options: argparse.Namespace) -> int:
-    with open_database(options, read_only=True) as db:
-        health, counters = health_and_figures(db)
-        is_local = address_of_server(options) is None
-        _, holder = directory_owner(engine_of(db)) if is_local else (None, "")
-    sizes = {name: counters.get(name) for name in ("collections", "documents", "disk_usage")}
-    facts = {"ok": health.ok, "checks": health.checks, "in_use": holder or None, **sizes}
-    lines = [f"in use: {holder}"] if holder else []
-    lines += ["ok" if health.ok else "problems found"]
-    lines += [f"  {check}: {text}" for check, text in without_aliases(health.checks).items()]
-    if counters:
-        lines += [f"  {name}: {counters[name]:,}" for name in ("collections", "documents")]
-    if sizes["disk_usage"] is not None:
-        lines += [f"  disk: {human_size(sizes['disk_usage'])}"]
-    print_result(options, facts, *lines)
-    return 0 if health.ok else 1
-
-
-def run_stats(options: argparse.Namespace) -> int:
-    with open_database(options, read_only=True) as db:
-        counters = figures(db.stats())
-    if options.json:
-        print(json.dumps(counters, default=str))
-        return 0
-    rows = dict(_rows(without_aliases(counters)))
-    width = max(map(len, rows))
-    for name, formatted in rows.items():
-        print(f"{name:{width}}  {formatted:>18}")
-    return 0
-
-
-def _rows(counters: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the name and the formatted value of each measured figure."""
-    for name, value in counters.items():
-        if isinstance(value, Mapping):
-            yield from _rows(value, f"{prefix}{name}.")
-        elif isinstance(value, list):
-            yield prefix + name, ", ".join(map(str, value))
-        elif value is not None:
-            yield prefix + name, f"{value:,.3f}" if isinstance(value, float) else f"{value:,}"
-
-
 def run_compact(options: argparse.Namespace) -> int:
-    with open_database(options) as db:
+    with open_for_writing(options) as db:
         size = db.compact()
     print_result(options, {"given_back": size}, f"{human_size(size)} given back")
     return 0

@@ -5,32 +5,34 @@ from __future__ import annotations
 import argparse
 import shutil
 import time
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import closing, suppress
 from typing import Any
 
 from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import unsupported
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.storage.backend import StorageBackend
-from velocity.py.cli.common.database import open_database, through_owner
+from velocity.py.cli.common.attachment import Attachment, attach
 from velocity.py.cli.common.json_text import dump_json
-from velocity.py.cli.common.numbers import human_size
+from velocity.py.cli.common.numbers import human_duration, human_size
 from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    address_of_server,
-    data_dir,
-    token_of,
 )
-from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.table import on_terminal, one_line, print_table
 from velocity.py.embedded.call_stats import quantile
-from velocity.py.monitoring.measured import health_and_figures
+from velocity.py.monitoring.measured import figures, health_and_figures
+from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import ALIASES
 
 CLEAR = "\x1b[H\x1b[J"
 FIXED_LINES = 9  # screen lines other than the rows for collections, calls and slow queries
 SLOW_QUERIES_SHOWN = 5
+_CACHED = StorageMode.HYBRID, StorageMode.PERSISTENT  # the modes whose cache counts the reads
+
+Sample = dict[str, Any]
 
 
 def add_commands(commands: Any) -> None:
@@ -67,17 +69,17 @@ def add_commands(commands: Any) -> None:
 
 
 def run_top(options: argparse.Namespace) -> int:
-    with _open(options) as db, suppress(KeyboardInterrupt):
+    with closing(_Source(options)) as source, suppress(KeyboardInterrupt):
         sample, rates_of, draw = _sample, _rates, _draw
-        if not db.capabilities.change_count:
+        if not source.attachment.db.capabilities.change_count:
             sample, rates_of, draw = _sample_sizes, _growth, _draw_sizes
-        elif isinstance(db._backend, StorageBackend):  # its change counts are timestamps
-            raise unsupported("top")
-        before = sample(db)
+        elif isinstance(source.attachment.db._backend, StorageBackend):
+            raise unsupported("top")  # its change counts are timestamps
+        before = source.read(sample)
         refreshes = 0
         while options.count is None or refreshes < options.count:
             time.sleep(max(0.0, options.interval))
-            now = sample(db)
+            now = source.read(sample)
             rates = rates_of(before, now)
             if on_terminal() and not options.json:
                 draw(now, rates)
@@ -88,15 +90,57 @@ def run_top(options: argparse.Namespace) -> int:
     return 0
 
 
-def _open(options: argparse.Namespace) -> VelocityDB:
-    """Prefer a connection to the owner, whose counters cover more than a read-only process's."""
-    is_local = address_of_server(options) is None
-    owner = through_owner(data_dir(options), token_of(options)) if is_local else None
-    return owner or open_database(options, read_only=True)
+class _Source:
+    """The database. It is attached again when a process opens its directory or exits."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._options, self.attachment = options, attach(options)
+
+    def close(self) -> None:
+        self.attachment.db.close()
+
+    def read(self, sample: Callable[[Attachment], Sample]) -> Sample:
+        try:
+            if not self.attachment.unavailable():
+                return sample(self.attachment)
+        except UnavailableError:
+            if self.attachment.directory is None:
+                raise
+        with self.attachment.db:
+            self.attachment = attach(self._options)
+        return sample(self.attachment)
 
 
-def _sample(db: VelocityDB) -> dict[str, Any]:
-    stats = db.stats()
+def _sample(attachment: Attachment) -> Sample:
+    db = attachment.db
+    stats = attachment.of_database(figures(db.stats()))
+    calls = {} if attachment.follows else db.calls()
+    reads = hits = stats["cache_hits"]
+    if hits is not None:
+        reads += stats["cache_misses"]
+    has_cache = db.config.storage_mode in _CACHED or db.config.evict
+    if calls and not has_cache:
+        reads = calls["get"]["count"] + calls["get_many"]["count"]
+    return {
+        "time": time.time(),
+        "ok": db.health().ok,
+        "documents": stats["documents"],
+        "reads": reads,
+        "hits": hits,
+        "hit_ratio": stats["cache_hit_ratio"] if has_cache and reads else None,
+        "memory": stats["memory_usage"],
+        "disk": stats["disk_usage"],
+        "garbage": stats["garbage_ratio"],
+        "lag": stats["lag"],
+        "owner": None if attachment.follows else db.owner,
+        "calls": calls,
+        "slow_queries": [] if attachment.follows else db.slow_queries(),
+        "collections": _collections(db),
+        "unavailable": attachment.unavailable(),
+    }
+
+
+def _collections(db: VelocityDB) -> dict[str, dict[str, int]]:
     collections = {}
     try:
         names = db.list_collections()
@@ -108,23 +152,10 @@ def _sample(db: VelocityDB) -> dict[str, Any]:
             collections[name] = {"documents": len(collection), "changes": collection.change_count}
         except (NotFoundError, UnavailableError):
             continue  # just dropped, or the cluster has lost its majority
-    return {
-        "time": time.time(),
-        "ok": db.health().ok,
-        "documents": stats.documents,
-        "reads": stats.cache_hits + stats.cache_misses,
-        "hits": stats.cache_hits,
-        "memory": stats.memory_usage,
-        "disk": stats.disk_usage,
-        "garbage": stats.garbage_ratio,
-        "lag": stats.lag,
-        "calls": db.calls(),
-        "slow_queries": db.slow_queries(),
-        "collections": collections,
-    }
+    return collections
 
 
-def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
+def _rates(before: Sample, now: Sample) -> dict[str, Any]:
     """Compute the rates and latencies between two samples."""
     seconds = max(now["time"] - before["time"], 1e-3)
     changed = {
@@ -132,6 +163,10 @@ def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
         for name, each in now["collections"].items()
     }
     rates = {name: round(max(0, count) / seconds, 1) for name, count in changed.items()}
+    if now["owner"] != before["owner"]:  # the counters of two processes are not comparable
+        return {"reads": None, "changes": {}, "calls": {}}
+    if None in (now["reads"], before["reads"]):
+        return {"reads": None, "changes": rates, "calls": {}}
     reads = round((now["reads"] - before["reads"]) / seconds, 1)
     calls = {}
     for name, call in now["calls"].items():
@@ -145,7 +180,7 @@ def _rates(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
     return {"reads": reads, "changes": rates, "calls": calls}
 
 
-def print_calls(now: dict[str, Any], rates: dict[str, Any]) -> None:
+def _print_calls(now: Sample, rates: dict[str, Any]) -> None:
     """Print the calls of the last interval, and the slowest recent queries."""
     rows = [
         [name, f"{call['per_second']:,.0f}", _duration(call["p50"]), _duration(call["p99"])]
@@ -163,36 +198,35 @@ def print_calls(now: dict[str, Any], rates: dict[str, Any]) -> None:
 
 
 def _duration(seconds: float) -> str:
-    if not seconds:
-        return "-"
-    factor, unit = (1e6, "µs") if seconds < 1e-3 else (1e3, "ms") if seconds < 1 else (1, "s")
-    return f"{seconds * factor:.3g} {unit}"
+    return human_duration(seconds) if seconds else "-"
 
 
-def _draw_heading(now: dict[str, Any]) -> None:
+def _draw_heading(now: Sample) -> None:
     state = "healthy" if now["ok"] else "unhealthy: run velocity status for details"
     print(f"{CLEAR}{time.strftime('%H:%M:%S')}  {state}\n")
 
 
-def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
+def _draw(now: Sample, rates: dict[str, Any]) -> None:
     changes = rates["changes"]
-    hits = f"{100 * now['hits'] / now['reads']:.1f} %" if now["reads"] else "-"
+    hits = "-" if now["hit_ratio"] is None else f"{100 * now['hit_ratio']:.1f} %"
     _draw_heading(now)
+    if now["unavailable"]:
+        print(f"{one_line(now['unavailable'])}\n")
     names = ["changes/s", "reads/s", "cache hits", "documents", "memory", "disk", "garbage"]
     row = [
-        f"{sum(changes.values()):,.0f}",
-        f"{rates['reads']:,.0f}",
+        f"{sum(changes.values()):,.0f}" if changes else "-",
+        "-" if rates["reads"] is None else f"{rates['reads']:,.0f}",
         hits,
         f"{now['documents']:,}",
-        human_size(now["memory"]),
+        "-" if now["memory"] is None else human_size(now["memory"]),
         human_size(now["disk"]),
         f"{100 * now['garbage']:.0f} %",
     ]
-    if now["lag"] >= 0.01:
+    if (now["lag"] or 0) >= 0.01:
         names, row = [*names, "lag"], [*row, f"{now['lag']:.2f} s"]
     print_table(names, [row])
     print()
-    print_calls(now, rates)
+    _print_calls(now, rates)
     busiest = sorted(changes, key=lambda name: (-changes[name], name))
     used = FIXED_LINES + len(rates["calls"]) + len(now["slow_queries"][:SLOW_QUERIES_SHOWN])
     shown = busiest[: max(1, shutil.get_terminal_size().lines - used)]
@@ -205,19 +239,19 @@ def _draw(now: dict[str, Any], rates: dict[str, Any]) -> None:
 # --- for a database that does not count changes, whose calls only its other clients know ---
 
 
-def _sample_sizes(db: VelocityDB) -> dict[str, Any]:
+def _sample_sizes(attachment: Attachment) -> Sample:
     """The sizes are None during an outage."""
-    health, figures = health_and_figures(db)
+    health, sizes = health_and_figures(attachment.db)
     return {
         "time": time.time(),
         "ok": health.ok,
-        "documents": figures.get("documents"),
-        "disk": figures.get("disk_usage"),
-        "shards": figures.get("shard_documents", {}),
+        "documents": sizes.get("documents"),
+        "disk": sizes.get("disk_usage"),
+        "shards": sizes.get("shard_documents", {}),
     }
 
 
-def _growth(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
+def _growth(before: Sample, now: Sample) -> dict[str, Any]:
     """Compute the net change of the number of documents per second."""
     if before["documents"] is None or now["documents"] is None:
         return {"growth": None}
@@ -225,7 +259,7 @@ def _growth(before: dict[str, Any], now: dict[str, Any]) -> dict[str, Any]:
     return {"growth": round((now["documents"] - before["documents"]) / seconds, 1)}
 
 
-def _draw_sizes(now: dict[str, Any], rates: dict[str, Any]) -> None:
+def _draw_sizes(now: Sample, rates: dict[str, Any]) -> None:
     _draw_heading(now)
     row = [
         "-" if now["documents"] is None else f"{now['documents']:,}",

@@ -14,7 +14,20 @@ from velocity.py.runtime.aliases import spellings
 
 EXIT_INPUT = 2
 
+# An abbreviation that also fits another option means that one, because scripts may rely on it.
+_YIELDING = ("--filter", "--header-row", "--nest", "--no-guess", "--types")
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")
+
+
+def _is_current(action: argparse.Action) -> bool:
+    return not hasattr(action, "for_compatibility")
+
+
+class _Formatter(argparse.RawDescriptionHelpFormatter):
+    """Leaves the options that only exist for old scripts out of the usage line."""
+
+    def add_usage(self, usage: str | None, actions: Any, groups: Any, prefix: Any = None) -> None:
+        super().add_usage(usage, list(filter(_is_current, actions)), groups, prefix)
 
 
 class Parser(argparse.ArgumentParser):
@@ -34,14 +47,13 @@ class Parser(argparse.ArgumentParser):
     """
 
     def __init__(self, **settings: Any) -> None:
-        super().__init__(formatter_class=argparse.RawDescriptionHelpFormatter, **settings)
+        super().__init__(formatter_class=_Formatter, **settings)
         self.summary = ""
         self.examples: Sequence[str] = ()
         self.commands: dict[str, Parser] = {}
         self.default_command: str | None = None
         self._command_noun = ""
         self._compatibility_group: Any = None
-        self._compatibility_options: set[str] = set()
         self.register("type", int, _integer)
         self.register("type", float, _number)
 
@@ -57,8 +69,7 @@ class Parser(argparse.ArgumentParser):
         """Add an option that only exists for old scripts. The help lists it in its own group."""
         if self._compatibility_group is None:
             self._compatibility_group = self.add_argument_group("accepted for compatibility")
-        self._compatibility_group.add_argument(name, **settings)
-        self._compatibility_options.add(name)
+        self._compatibility_group.add_argument(name, **settings).for_compatibility = True
 
     @property
     def visible_commands(self) -> dict[str, Parser]:
@@ -73,8 +84,7 @@ class Parser(argparse.ArgumentParser):
     @property
     def visible_options(self) -> dict[str, argparse.Action]:
         """The options that completion and suggestions offer, by each of their names."""
-        options = self._options().items()
-        return {name: action for name, action in options if name not in self._compatibility_options}
+        return {name: action for name, action in self._options().items() if _is_current(action)}
 
     def error(self, message: str) -> NoReturn:
         message = redaction.redacted(message)
@@ -115,6 +125,9 @@ class Parser(argparse.ArgumentParser):
                 at += 1
                 continue
             at += 1
+            if word.startswith("--"):  # argparse would resolve an abbreviation differently
+                name, equals, value = word.partition("=")
+                word = self._matches(name)[0] + equals + value
             action = self._option(word)
             takes_value = action is not None and action.nargs is None and at < len(words)
             if takes_value and words[at] != "--" and self._option(words[at]) is None:
@@ -168,7 +181,8 @@ class Parser(argparse.ArgumentParser):
         options = self._options()
         if name in options:
             return [name]
-        return [each for each in options if name.startswith("--") and each.startswith(name)]
+        matches = [each for each in options if name.startswith("--") and each.startswith(name)]
+        return [each for each in matches if each not in _YIELDING] or matches
 
     def _option(self, name: str) -> argparse.Action | None:
         matches = self._matches(name)

@@ -37,12 +37,20 @@ class Attachment:
         db: The database. It is writable unless `follows` is set.
         follows: Whether `db` reads the files in this process. If so, `db.calls()`,
             `db.slow_queries()` and the statistics outside STORED are not the database's.
+        directory: The data directory, unless an address was given.
         obstacle: Why the owner was not reached, should there be one.
     """
 
     db: VelocityDB
     follows: bool = False
+    directory: str | None = None
     obstacle: str = _NOT_SHARED
+
+    def holder(self) -> str:
+        """Describe the other process that has the data directory open, or return ""."""
+        if self.follows:
+            return directory_owner(engine_of(self.db))[1]
+        return "" if self.directory is None else f"the database is open in process {self.db.owner}"
 
     def unavailable(self) -> str | None:
         """Return why the owner's figures are unavailable, or None if they are not."""
@@ -83,12 +91,12 @@ def attach(options: argparse.Namespace) -> Attachment:
                 admin = offline_admin(follower)
                 owner = through_node(admin) if admin and admin.is_running() else None
             if owner is not None:
-                return Attachment(_permitted(owner))
+                return Attachment(_permitted(owner), False, path)
         except VelocityError as error:
             obstacle = str(error)
         follower = follower or open_database(options, read_only=True)
         stack.pop_all()
-        return Attachment(follower, True, obstacle)
+        return Attachment(follower, True, path, obstacle)
 
 
 def _permitted(owner: VelocityDB) -> VelocityDB:

@@ -8,7 +8,10 @@ from velocity.py.cli.common.arguments import Parser
 from velocity.py.runtime.aliases import ALIASES
 
 GROUPS = {
-    "Data": ("get", "put", "delete", "scan", "find", "count", "aggregate", "collections", "drop"),
+    "Data": (
+        "get", "put", "update", "delete", "scan", "find", "count", "aggregate", "search", "watch",
+    ),
+    "Collections": ("collections", "index", "drop"),
     "Import and export": ("import", "export", "copy"),
     "Administration": (
         "status", "stats", "top", "queue", "compact", "verify", "backup", "restore", "repair",

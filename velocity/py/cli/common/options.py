@@ -14,6 +14,7 @@ from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
 from velocity.py.config.tls import TLSConfig
+from velocity.py.copying.endpoints import is_address
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import spellings
 
@@ -83,6 +84,30 @@ def add_database(parser: Parser) -> None:
     add_data_dir(parser)
     add_mode(parser, "--storage-mode")
     add_connection(parser, "server to use instead of a data directory: HOST:PORT, unix:PATH or URL")
+
+
+def add_place(parser: Parser) -> None:
+    """Accept the value of -d or of --connect as an argument. See `resolve_place`."""
+    parser.add_argument(
+        "place",
+        nargs="?",
+        metavar="DIR_OR_ADDRESS",
+        help="data directory or server, instead of -d or --connect",
+    )
+
+
+def resolve_place(options: argparse.Namespace) -> None:
+    """Move the argument of `add_place` to the option that it stands for."""
+    if (place := getattr(options, "place", None)) is None:
+        return
+    if options.data_dir is not None or options.connect is not None:
+        raise InputError("pass the database either as an argument or with -d or --connect")
+    setattr(options, "connect" if is_address(place) else "data_dir", place)
+
+
+def field_names(text: str) -> list[str]:
+    """Parse a list of fields that are separated by commas."""
+    return [name.strip() for name in text.split(",")]
 
 
 def add_files(parser: Parser, help: str) -> None:

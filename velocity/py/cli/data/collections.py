@@ -8,10 +8,10 @@ from typing import Any
 from velocity.py.api.collection import Collection
 from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
-from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table
+from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import open_for_writing
 
 
@@ -39,7 +39,7 @@ def run_collections(options: argparse.Namespace) -> int:
         descriptions = [describe_collection(db.collection(name)) for name in db.list_collections()]
     if options.json:
         for each in descriptions:
-            print(dump_json(each))
+            print_json(each)
     elif not on_terminal():
         for each in descriptions:
             print(each["name"])
@@ -47,7 +47,7 @@ def run_collections(options: argparse.Namespace) -> int:
         rows = [
             [
                 each["name"],
-                f"{each['documents']:,}",
+                Cell(f"{each['documents']:,}", NUMBER),
                 each["consistency"],
                 ", ".join(index["name"] for index in each["indexes"]),
             ]

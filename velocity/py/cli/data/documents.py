@@ -11,7 +11,7 @@ from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import standard_input
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, load_fields, print_result
+from velocity.py.cli.common.json_text import load_fields, print_result
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -19,6 +19,7 @@ from velocity.py.cli.common.options import (
     add_json,
     add_unsharded,
 )
+from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.formats.json_values import decoded
 
@@ -96,7 +97,7 @@ def run_get(options: argparse.Namespace) -> int:
         if document is None:
             raise _not_found(options)
         shown = with_metadata(document) if options.meta else document.fields
-        print(dump_json(shown, indent=None if options.json else 2))
+        print_json(shown, indent=None if options.json else 2)
     return 0
 
 
@@ -136,9 +137,13 @@ def run_scan(options: argparse.Namespace) -> int:
             options.limit,
         )
         for document in documents:
-            plain = {"id": document.id, "fields": document.fields}
-            print(dump_json(with_metadata(document) if options.meta else plain))
+            print_json(described(document, options.meta))
     return 0
+
+
+def described(document: Document, meta: bool) -> dict[str, Any]:
+    """Return a document's id and fields, and with `meta` its version and timestamps."""
+    return with_metadata(document) if meta else {"id": document.id, "fields": document.fields}
 
 
 def with_metadata(document: Document) -> dict[str, Any]:

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Iterable, Sequence
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import (
-    dump_json,
     json_type,
     load_fields,
     load_json,
     print_result,
 )
-from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
-from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.options import (
+    add_collection,
+    add_command,
+    add_database,
+    add_json,
+    field_names,
+)
+from velocity.py.cli.common.table import on_terminal
+from velocity.py.cli.common.values import print_json, print_rows
 from velocity.py.cli.common.writing import open_for_writing
-from velocity.py.cli.data.documents import with_metadata
+from velocity.py.cli.data.documents import described
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
@@ -41,11 +46,15 @@ def add_commands(commands: Any) -> None:
     add_collection(parser)
     parser.add_argument("filter", nargs="?", default="{}", help=FILTER_HELP)
     parser.add_argument(
-        "--sort", metavar="FIELDS", help="fields to sort by, with - for descending: -age,name"
+        "--sort",
+        metavar="FIELDS",
+        type=field_names,
+        help="fields to sort by, with - for descending: -age,name",
     )
     parser.add_argument(
         "--fields",
         metavar="FIELDS",
+        type=field_names,
         help="fields to print, such as name,address.city (all by default)",
     )
     parser.add_argument(
@@ -91,25 +100,22 @@ def add_commands(commands: Any) -> None:
 
 def run_find(options: argparse.Namespace) -> int:
     filter = load_fields(options.filter, "the filter")
-    sort, fields = _names(options.sort), _names(options.fields)
+    sort, fields = options.sort, options.fields
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
         if options.explain:
-            print(dump_json(collection.explain(filter, sort, options.limit), indent=2))
+            print_json(collection.explain(filter, sort, options.limit), indent=2)
             return 0
         table = on_terminal() and not options.json
         limit = TABLE_LIMIT if options.limit is None and table else options.limit
         found = collection.find(filter, sort, limit, options.offset, fields)
         if not table:
             for document in found:
-                plain = {"id": document.id, "fields": document.fields}
-                print(dump_json(with_metadata(document) if options.meta else plain))
+                print_json(described(document, options.meta))
             return 0
-        rows = []
-        for document in found:
-            meta = with_metadata(document) if options.meta else {"id": document.id}
-            rows.append({**document.fields, **meta})
-        _print_rows(rows, first=["id", *([] if fields is None else fields)])
+        leading = [described(document, options.meta) for document in found]
+        rows = [each.pop("fields") for each in leading]
+        print_rows(rows, fields or (), leading)
         if found.has_more:
             print(f"showing {len(rows)} of {found.total:,}. Use --limit for more", file=sys.stderr)
     return 0
@@ -132,29 +138,8 @@ def run_aggregate(options: argparse.Namespace) -> int:
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         results = collection_of(db, options.collection).aggregate(pipeline)
     if on_terminal() and not options.json:
-        _print_rows(results)
+        print_rows(results)
         return 0
     for result in results:
-        print(dump_json(result))
+        print_json(result)
     return 0
-
-
-def _names(text: str | None) -> list[str] | None:
-    return None if text is None else [name.strip() for name in text.split(",")]
-
-
-def _print_rows(rows: Sequence[dict[str, Any]], first: Iterable[str] = ()) -> None:
-    """Print dicts as a table, with a column for each field that occurs."""
-    names = list(dict.fromkeys([*first, *(name for row in rows for name in row)]))
-    names = [name for name in names if any(name in row for row in rows)]
-    if names:
-        print_table(names, [[_cell(row, name) for name in names] for row in rows])
-    else:
-        print("no results")
-
-
-def _cell(row: dict[str, Any], name: str) -> str:
-    value = row.get(name)
-    if isinstance(value, str):
-        return value
-    return dump_json(value) if name in row else ""

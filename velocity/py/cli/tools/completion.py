@@ -1,89 +1,65 @@
-"""The completion command: generates completion scripts for bash, zsh and fish."""
+"""The completion command: generates completion scripts for bash, zsh and fish with shtab."""
 
 from __future__ import annotations
 
 import argparse
 import shlex
-from collections.abc import Callable, Iterator
 from typing import Any
 
 from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.options import add_command
 
-Parsers = dict[str, Parser]
+SHELLS = ("bash", "fish", "zsh")
+# shtab's script cannot be sourced, and requires compinit. This one can also be a file in $fpath.
+_ZSH = """\
+#compdef velocity
+(( $+functions[compdef] )) || {{ autoload -Uz compinit && compinit; }}
+eval {script}
+compdef _shtab_velocity velocity
+[[ $funcstack[1] != _velocity ]] || _shtab_velocity "$@"\
+"""
+_PATHS = ("file", "source", "target", "directory", "output", "place")
 
 
 def add_commands(commands: Any, program: Parser) -> None:
     parser = add_command(
         commands,
         "completion",
-        lambda options: run_completion(options, program.visible_commands),
+        lambda options: run_completion(options, program),
         "print a completion script for bash, zsh or fish",
         [
             "completion bash > ~/.local/share/bash-completion/completions/velocity",
+            "completion zsh > ~/.velocity.zsh",
             "completion fish > ~/.config/fish/completions/velocity.fish",
         ],
+        "For zsh, source the file in ~/.zshrc.",
     )
-    parser.add_argument("shell", help="shell to generate the script for", **one_of(sorted(SCRIPTS)))
+    parser.add_argument("shell", help="shell to generate the script for", **one_of(SHELLS))
 
 
-def run_completion(options: argparse.Namespace, commands: Parsers) -> int:
-    for line in SCRIPTS[options.shell](commands):
-        print(line)
+def run_completion(options: argparse.Namespace, program: Parser) -> int:
+    import shtab
+
+    _annotate(program, shtab.FILE)
+    script = shtab.complete(program, options.shell)
+    print(_ZSH.format(script=shlex.quote(script)) if options.shell == "zsh" else script)
     return 0
 
 
-def _options(parser: Parser) -> list[argparse.Action]:
-    """Return the visible options of a command and of its subcommands."""
-    parsers = [parser, *parser.visible_commands.values()]
-    options = [action for each in parsers for action in each.visible_options.values()]
-    return list({_long(action): action for action in options}.values())
-
-
-def _long(action: argparse.Action) -> str:
-    return action.option_strings[-1]
-
-
-def _bash(commands: Parsers) -> Iterator[str]:
-    yield "_velocity() {"
-    yield '  local word="${COMP_WORDS[COMP_CWORD]}" words'
-    yield '  case "${COMP_WORDS[1]}" in'
-    for name, parser in commands.items():
-        words = " ".join([*parser.visible_commands, *map(_long, _options(parser))])
-        yield f"    {name}) words={shlex.quote(words)} ;;"
-    yield "  esac"
-    yield f'  [ "$COMP_CWORD" = 1 ] && words={shlex.quote(" ".join(commands))}'
-    yield '  COMPREPLY=($(compgen -W "$words" -- "$word"))'
-    yield "}"
-    yield "complete -o default -F _velocity velocity"  # fall back to file names
-
-
-def _zsh(commands: Parsers) -> Iterator[str]:
-    yield "autoload -U +X compinit bashcompinit && compinit && bashcompinit"
-    yield from _bash(commands)
-
-
-def _fish(commands: Parsers) -> Iterator[str]:
-    for name, parser in commands.items():
-        description = shlex.quote(parser.summary)
-        yield f"complete -c velocity -n __fish_use_subcommand -f -a {name} -d {description}"
-        for action_name, action_parser in parser.visible_commands.items():
-            yield (
-                f'complete -c velocity -n "__fish_seen_subcommand_from {name}" '
-                f"-f -a {action_name} -d {shlex.quote(action_parser.summary)}"
-            )
-        for action in _options(parser):
-            option = _long(action).removeprefix("--")
-            description = shlex.quote((action.help or "").replace("%%", "%"))
-            takes = "" if action.nargs == 0 else " -r"
-            yield (
-                f'complete -c velocity -n "__fish_seen_subcommand_from {name}" '
-                f"-l {option}{takes} -d {description}"
-            )
-
-
-SCRIPTS: dict[str, Callable[[Parsers], Iterator[str]]] = {
-    "bash": _bash,
-    "fish": _fish,
-    "zsh": _zsh,
-}
+def _annotate(parser: Parser, files: object) -> None:
+    """Change a parser so that shtab completes paths, and offers only current names."""
+    for alias in parser.commands.keys() - parser.visible_commands.keys():
+        del parser.commands[alias]
+    parser.description = parser.summary
+    visible = parser.visible_options.values()
+    for action in parser.arguments:
+        if action.option_strings and action not in visible:
+            action.help = argparse.SUPPRESS
+        elif action.choices is parser.commands:
+            action.help = action.dest  # the program's help hides them, to list them in groups
+        elif action.metavar in ("FILE", "DIR") or action.dest in _PATHS:
+            vars(action)["complete"] = files
+        elif not (action.option_strings or action.choices):
+            vars(action)["complete"] = {"zsh": "()"}  # or zsh lists an option without inserting it
+    for command in parser.commands.values():
+        _annotate(command, files)

@@ -171,3 +171,4 @@ _OPERATORS = {
     "$bit": _Operator(values.read_bits, values.change_bits),
     "$currentDate": _Operator(_read_current_date, values.set_value),
 }
+UPDATE_OPERATORS = tuple(_OPERATORS)

@@ -1,0 +1,182 @@
+"""index, update, search and watch, on a directory and through a server."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+import velocity
+from support.processes.programs import Program
+from support.waiting import DEADLINE, read_some
+from velocity.py.cli import main
+from velocity.py.cli.data import search
+
+USERS = {"ada": {"age": 36, "tags": [1, 5]}, "bob": {"age": 17}, "cy": {"age": 50}}
+
+
+@pytest.fixture(params=["directory", "server"])
+def place(request, tmp_path):
+    """The arguments that select the database."""
+    with ExitStack() as stack:
+        db = stack.enter_context(velocity.open(tmp_path / "data", storage_mode="persistent"))
+        db.create_collection("users").put_many(USERS.items())
+        schema = velocity.Schema().add_field("title", "string", fulltext=True)
+        titles = {"fox": "The <b>quick</b> & brown fox", "bear": "A quick bear", "owl": "An owl"}
+        db.create_collection("articles", schema).put_many(
+            (id, {"title": title}) for id, title in titles.items()
+        )
+        if request.param == "server":
+            yield ["--connect", *stack.enter_context(velocity.serve(db, "127.0.0.1:0")).addresses]
+        else:
+            db.close()
+            yield ["-d", str(tmp_path / "data")]
+
+
+@pytest.fixture
+def run(place, capsys):
+    def run(command, *arguments, code=0):
+        """Return the output, or the error if one is expected."""
+        assert main([command, *place, *arguments]) == code
+        out, err = capsys.readouterr()
+        return err if code else out
+
+    return run
+
+
+def parsed(text):
+    return [json.loads(line) for line in text.splitlines()]
+
+
+def test_indexes(run):
+    assert run("index", "create", "users", "age,-name") == "age_1_name_-1\n"
+    assert run("index", "create", "users", '{"age": 1, "name": -1}') == "age_1_name_-1\n"
+    assert run("index", "create", "users", "--", "-tags") == "tags_-1\n"
+    partial = "--unique", "--where", '{"age": {"$gt": 18}}', "--name", "adults", "--json"
+    assert parsed(run("index", "create", "users", '["age"]', *partial)) == [{"name": "adults"}]
+    assert run("index").splitlines()[2] == 'users\tadults\tage\tyes\t{"age": {"$gt": 18}}\t2'
+    assert "both have None" in run("index", "create", "users", "missing", "--unique", code=2)
+    run("index", "drop", "users", "adults")
+    assert "adults" in run("index", "drop", "users", "adults", code=1)
+    found = parsed(run("index", "list", "users", "--json"))
+    assert [(each["fields"], each["multikey"]) for each in found] == [
+        (["age", "-name"], False),
+        (["-tags"], True),
+    ]
+
+
+def test_update(run):
+    def fields(id):
+        return json.loads(run("get", "users", id))
+
+    assert run("update", "users", "bob", '{"city": "Oslo"}') == "2\n"
+    assert (
+        run("update", "users", "--filter", '{"age": {"$gt": 18}}', '{"$inc": {"age": 1}}') == "2\n"
+    )
+    run(
+        "update",
+        "users",
+        "bob",
+        '[{"$set": {"twice": {"$multiply": ["$age", 2]}}}]',
+        "--ttl",
+        "9999",
+    )
+    assert fields("bob") == {"age": 17, "city": "Oslo", "twice": 34}
+    assert "expires" in json.loads(run("get", "users", "bob", "--meta"))
+    elements = "--array-filters", '[{"big": {"$gt": 2}}]'
+    run("update", "users", "ada", '{"$set": {"tags.$[big]": 0}}', *elements)
+    assert fields("ada") == {"age": 37, "tags": [1, 0]}
+    limited = run("update", "users", "--filter", "{}", '{"x": 1}', "--limit", "1", "--json")
+    assert (parsed(limited), run("count", "users", '{"x": 1}')) == ([{"updated": 1}], "1\n")
+    assert "nobody" in run("update", "users", "nobody", "{}", code=1)
+
+
+def test_upsert(run):
+    increment = '{"$inc": {"n": 1}}', "--upsert"
+    assert [run("update", "visits", "home", *increment) for _ in range(2)] == ["1\n", "2\n"]
+    assert run("update", "visits", "--filter", '{"page": "faq"}', *increment) == "1\n"
+    found = parsed(run("find", "visits", "--sort", "n"))
+    assert [each["fields"] for each in found] == [{"page": "faq", "n": 1}, {"n": 2}]
+
+
+@pytest.mark.parametrize("place", ["directory"], indirect=True)
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["update", "users", '{"x": 1}'], "no documents selected"),
+        (["update", "users", "ada", "{}", "--filter", "{}"], "cannot be used together"),
+        (["update", "users", '{"age": 17}', '{"x": 1}', "--upsert"], "Pass a filter with --filter"),
+        (["update", "users", "ada", '{"home.city": "Oslo"}'], "$set"),
+        (["update", "users", "ada", "5"], "must be a JSON object or array"),
+        (["update", "users", "ada", '{"$ink": {"age": 1}}'], "$inc"),
+        (["update", "users", "ada", "{}", "--limit", "1"], "--limit requires --filter"),
+        (["update", "users", "ada", '{"x": 1}', "--array-filters", "5"], "array_filters"),
+        (["update", "users", "--filter", "{}", "{}", "--ttl", "1"], "--ttl requires an id"),
+        (["index", "create", "users", '{"age": "text"}'], "age"),
+        (["index", "create", "users", "age,"], "''"),
+        (["index", "create", "users", "age", "--where", "[]"], "--where must be a JSON object"),
+        (["watch", "users", "--since", "999"], "999"),
+        (["watch", "users", "--limit", "-1"], "--limit must be at least 0"),
+    ],
+)
+def test_bad_input_changes_nothing(run, arguments, message):
+    error = run(*arguments, code=2)
+    assert message in error and error.count("\n") == 1
+    assert {each["id"]: each["fields"] for each in parsed(run("scan", "users"))} == USERS
+    assert run("index") == ""
+
+
+def test_search(run, monkeypatch):
+    pytest.importorskip("tantivy")
+    assert [hit["id"] for hit in parsed(run("search", "articles", "quick fox"))] == ["fox", "bear"]
+    (hit,) = parsed(run("search", "articles", "quick -fox", "--fields", "title^2", "--limit", "1"))
+    assert hit["highlights"] == {"title": "A <b>quick</b> bear"} and hit["score"] > 0
+    assert hit["fields"] == {"title": "A quick bear"}
+    assert "fulltext=True" in run("search", "users", "ada", code=2)
+    monkeypatch.setattr(search, "on_terminal", lambda: True)
+    assert "  The <b>quick</b> & brown fox" in run("search", "articles", "fox")
+
+
+def test_watch_resumes_after_each_line(run):
+    run("update", "users", "--filter", "{}", '{"$inc": {"age": 1}}')
+    run("delete", "users", "bob")
+    events = parsed(run("watch", "users", "--since", "0", "--limit", "7"))
+    assert [event["kind"] for event in events] == [*["insert"] * 3, *["update"] * 3, "delete"]
+    for event, following in zip(events, events[1:]):
+        resumed = run("watch", "users", "--since", event["resume"], "--limit", "1")
+        assert parsed(resumed) == [following]
+    since = "--since", str(events[0]["sequence"])
+    found = parsed(run("watch", "users", '{"age": 51}', *since, "--limit", "2"))
+    assert [(each["id"], each["fields"]) for each in found] == [("cy", {"age": 51}), ("bob", None)]
+
+
+@pytest.mark.parametrize("end", ["SIGINT", "closed pipe"])
+def test_watch_prints_each_change_at_once_and_ends_quietly(place, run, end):
+    command = [sys.executable, "-m", "velocity", "watch", *place, "users"]
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
+    ours, theirs = os.pipe()
+    with (
+        open(ours, "rb") as pipe,
+        Program(
+            command,
+            stdout=theirs,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=environment,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        ) as watch,
+    ):
+        os.close(theirs)
+        assert watch.stderr.readline().startswith("watching 'users'")
+        run("put", "users", "dee", '{"n": 1234567890123456789}')
+        assert json.loads(read_some(ours))["fields"] == {"n": 1234567890123456789}
+        if end == "SIGINT":
+            watch.send_signal(signal.SIGINT)
+        else:
+            pipe.close()
+        assert (watch.wait(DEADLINE), watch.stderr.read()) == (0, "")

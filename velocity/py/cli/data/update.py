@@ -1,0 +1,103 @@
+"""The update command: changes one document, or all that match a filter."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from velocity.py.cli.common.database import collection_of
+from velocity.py.cli.common.errors import InputError
+from velocity.py.cli.common.json_text import json_type, load_fields, load_json, print_result
+from velocity.py.cli.common.options import (
+    add_collection,
+    add_command,
+    add_database,
+    add_json,
+    add_unsharded,
+)
+from velocity.py.cli.common.writing import collection_to_write, open_for_writing
+
+
+def add_commands(commands: Any) -> None:
+    parser = add_command(
+        commands,
+        "update",
+        run_update,
+        "change fields of one document, or of all that match a filter",
+        [
+            """update -d shop users ada '{"city": "London"}'""",
+            """update -d shop visits home '{"$inc": {"count": 1}}' --upsert""",
+            """update -d shop users --filter '{"age": {"$gte": 18}}' '{"$set": {"adult": true}}'""",
+        ],
+        "The update is atomic. Prints the new version, or with --filter the number of documents.",
+    )
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument("id", nargs="?", help="document id, unless --filter is given")
+    parser.add_argument(
+        "update", help="top-level fields to set, update operators or a pipeline, as JSON"
+    )
+    parser.add_argument("--filter", help="update all documents that match this JSON filter")
+    parser.add_argument(
+        "--upsert",
+        action="store_true",
+        help="insert a document if none is found, and create the collection if necessary",
+    )
+    parser.add_argument(
+        "--limit", type=int, metavar="N", help="with --filter, update at most N documents"
+    )
+    parser.add_argument(
+        "--ttl", type=float, metavar="SECONDS", help="with an id, set the time until it expires"
+    )
+    parser.add_argument(
+        "--array-filters", metavar="JSON", help="array of filters that select elements for $[name]"
+    )
+    add_unsharded(parser)
+    add_json(parser)
+
+
+def run_update(options: argparse.Namespace) -> int:
+    _check_selection(options)
+    update = _load_update(options.update)
+    filter = None if options.filter is None else load_fields(options.filter, "the filter")
+    elements = None if options.array_filters is None else load_json(options.array_filters)
+    shared = {"upsert": options.upsert, "array_filters": elements}
+    with open_for_writing(options, create=options.upsert) as db:
+        name = options.collection
+        target = (
+            collection_to_write(options, db, name) if options.upsert else collection_of(db, name)
+        )
+        if filter is None:
+            version = target.update(options.id, update, ttl=options.ttl, **shared)
+            print_result(options, {"id": options.id, "version": version}, version)
+        else:
+            count = target.update_where(filter, update, limit=options.limit, **shared)
+            print_result(options, {"updated": count}, count)
+    return 0
+
+
+def _check_selection(options: argparse.Namespace) -> None:
+    if options.filter is not None:
+        if options.id is not None:
+            raise InputError("an id and --filter cannot be used together")
+        if options.ttl is not None:
+            raise InputError("--ttl requires an id, got --filter")
+    elif options.id is None:
+        raise InputError("no documents selected. Pass an id and the update, or --filter")
+    elif options.id.startswith("{") and (options.id == "{}" or ":" in options.id):
+        raise InputError(f"expected an id, got {options.id!r:.80}. Pass a filter with --filter")
+    elif options.limit is not None:
+        raise InputError("--limit requires --filter")
+
+
+def _load_update(text: str) -> Any:
+    update = load_json(text)
+    if not isinstance(update, (dict, list)):
+        raise InputError(f"the update must be a JSON object or array, got {json_type(update)}")
+    for name in update if isinstance(update, dict) else ():
+        if "." in name:
+            raise InputError(
+                f"{name!r:.80} would become a top-level field with a dot in its name. To change a "
+                'nested field, put it in {"$set": {...}}'
+            )
+    return update
