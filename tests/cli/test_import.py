@@ -19,6 +19,7 @@ import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.formats import json_values
+from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.streams import Text
 
 ROOT = Path(velocity.__file__).parents[1]
@@ -280,7 +281,7 @@ def test_parsing_is_independent_of_chunk_boundaries(documents, indent, chunk):
     lines = "\n".join(json.dumps(document, indent=indent) for document in documents)
     for text in (lines, json.dumps(documents, indent=indent)):
         file = Text(Slow(text.encode()), text.encode()[:4])
-        assert [value for _, value in json_values.values(file)] == documents
+        assert [value for _, value in json_values.values(file, None, Notes([]))] == documents
 
 
 def run_and_signal(tmp_path, signal, *arguments):

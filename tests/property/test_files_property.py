@@ -1,7 +1,7 @@
 """Random documents through every export and import format: they round-trip, or the error gives the
 cause.
 
-A type that a format lacks is converted as docs/reference/cli.md describes; `as_read` implements
+A type that a format lacks is converted as docs/guides/export.md describes; `as_read` implements
 that.
 """
 
@@ -99,7 +99,7 @@ def as_read(format, value):
     if isinstance(value, list):
         return [as_read(format, item) for item in value]
     if isinstance(value, datetime):
-        if format in ("sqlite", "xlsx"):
+        if format == "xlsx":
             return value.isoformat()
         return (
             value.replace(microsecond=value.microsecond // 1000 * 1000)
@@ -107,7 +107,7 @@ def as_read(format, value):
             else value
         )
     if isinstance(value, bool):
-        return int(value) if format == "sqlite" else f"{value}"
+        return f"{value}"
     if isinstance(value, (int, float)):
         if format == "xlsx" and not (
             math.isfinite(value) and (isinstance(value, float) or abs(value) <= 2**53)
@@ -169,9 +169,6 @@ def test_nested_formats_round_trip_with_an_id_field(format, seed, tmp_path, caps
 def test_tabular_formats_round_trip(format, seed, tmp_path, capsys):
     documents = table(random.Random(seed))
     found = copied(documents, tmp_path, capsys, format, "--id-field", "key")
-    if found is None:
-        assert format == "xlsx" and any("x\x00" in fields.values() for fields in documents.values())
-        return
     names = documents["shows"]
     for id, fields in documents.items():
         wanted = {"key": id, **{name: as_read(format, fields.get(name)) for name in names}}

@@ -104,14 +104,15 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     else:
         if path != "-":
             parquet_folders.note_partition(path, notes)
-        values = columnar.rows(seekable(content, opened), format, notes)
+        values = columnar.rows(seekable(content, opened), format, options, notes)
     return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
 
 
 def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
     """Read the Parquet files of a directory."""
     lines = unused_options("parquet", options)
-    return Source(_until_damage(parquet_folders.rows(parts, Notes(lines))), "row", {}, lines)
+    values = parquet_folders.rows(parts, options, Notes(lines))
+    return Source(_until_damage(values), "row", {}, lines)
 
 
 def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:

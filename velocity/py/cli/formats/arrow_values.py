@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from itertools import islice
 from typing import Any
@@ -13,6 +13,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.conversion import object_of, to_field_value
 from velocity.py.cli.formats.limits import DOCUMENT_MAX, YEARS, too_large
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.options import ReadOptions
 
 Convert = Callable[[Any], list[Any]]  # from an array
 
@@ -21,7 +22,7 @@ _NATIVE_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.bool8")
 _DAY = 86_400  # seconds
 
 
-def check_names(names: Sequence[str], parent: str = "") -> None:
+def _check_names(names: Sequence[str], parent: str = "") -> None:
     """Raise InputError for a duplicate name, because the values of one column would be lost."""
     for name, count in Counter(names).items():
         if count > 1:
@@ -33,24 +34,30 @@ def nanoseconds_note(path: str) -> str:
 
 
 class Converters:
-    """Builds the converter of each column of a file, in the order of its schema."""
+    """Builds the converters of a file's columns."""
 
-    def __init__(self, notes: Notes, intervals: Iterator[bool]) -> None:
-        """`intervals` yields for each leaf column whether it has Parquet's type INTERVAL."""
+    def __init__(self, options: ReadOptions, notes: Notes) -> None:
         import pyarrow
 
+        self.notes = notes
         self._pyarrow, self._types = pyarrow, pyarrow.types
-        self._notes = notes
-        self._intervals = intervals
+        self._type_of = options._replace(guess=True).type_of  # only what --types specifies
+        self._intervals: Iterator[bool] = iter(())
 
-    def of_field(self, field: Any, path: str) -> Convert:
+    def of_schema(self, schema: Any, intervals: Iterable[bool] = ()) -> dict[str, Convert]:
+        """`intervals` has for each leaf column whether its type is Parquet's INTERVAL."""
+        _check_names(schema.names)
+        self._intervals = iter(intervals)
+        return {field.name: self._of_field(field, field.name) for field in schema}
+
+    def _of_field(self, field: Any, path: str) -> Convert:
         """Return a converter, which raises InputError if any value of the array is invalid."""
         kind = field.type
         name = getattr(kind, "extension_name", None) or (field.metadata or {}).get(_EXTENSION)
         if not name or name in _NATIVE_EXTENSIONS:
             return self._of_type(kind, path)
         storage = getattr(kind, "storage_type", kind)
-        self._notes.add(
+        self.notes.add(
             f"column {path!r} has an extension type, such as a pandas period, and is imported as "
             f"its underlying {'integers' if self._types.is_integer(storage) else 'values'}"
         )
@@ -66,11 +73,13 @@ class Converters:
         if types.is_map(kind):
             return self._map(kind, path)
         if hasattr(kind, "value_field"):
-            return self._list(self.of_field(kind.value_field, path))
+            return self._list(self._of_field(kind.value_field, path))
         if next(self._intervals, False):
             return self._each(path, lambda data: self._interval(path, *_parquet_interval(data)))
-        if types.is_interval(kind):
+        if kind == self._pyarrow.month_day_nano_interval():
             return self._each(path, lambda parts: self._interval(path, *parts))
+        if types.is_decimal(kind) and self._type_of(path) == "string":
+            return self._each(path, "{:f}".format)
         plain = types.is_integer, types.is_floating, types.is_boolean, types.is_string
         convert = self._each(path, None if any(each(kind) for each in plain) else to_field_value)
         if getattr(kind, "unit", None) == "ns":
@@ -96,24 +105,26 @@ class Converters:
         """Convert each value once, and only if it is used."""
 
         def converted(array: Any) -> list[Any]:
-            used = array.indices.unique().drop_null()
-            values = dict(zip(used.to_pylist(), convert(array.dictionary.take(used))))
+            used, dictionary = array.indices.unique().drop_null(), array.dictionary
+            if self._types.is_string_view(dictionary.type):  # as from polars. It has no take()
+                dictionary = dictionary.cast("large_string")
+            values = dict(zip(used.to_pylist(), convert(dictionary.take(used))))
             return list(map(values.get, array.indices.to_pylist()))
 
         return converted
 
     def _struct(self, kind: Any, path: str) -> Convert:
         names = [field.name for field in kind]
-        check_names(names, f"{path}.")
+        _check_names(names, f"{path}.")
         if set(names) - {"typed_value"} == {"metadata", "value"} and all(
             self._types.is_binary(getattr(each, "value_type", each))
             for each in (kind.field("metadata").type, kind.field("value").type)
         ):
-            self._notes.add(
+            self.notes.add(
                 f"column {path!r} is a variant, and is imported in its binary encoding. To get its "
                 "values, cast it to JSON when you write the file"
             )
-        converts = [self.of_field(field, f"{path}.{field.name}") for field in kind]
+        converts = [self._of_field(field, f"{path}.{field.name}") for field in kind]
 
         def converted(array: Any) -> list[Any]:
             columns = [convert(child) for convert, child in zip(converts, array.flatten())]
@@ -123,7 +134,7 @@ class Converters:
         return converted
 
     def _map(self, kind: Any, path: str) -> Convert:
-        keys, items = self.of_field(kind.key_field, path), self.of_field(kind.item_field, path)
+        keys, items = self._of_field(kind.key_field, path), self._of_field(kind.item_field, path)
         entries = self._pyarrow.list_(self._pyarrow.struct([kind.key_field, kind.item_field]))
         lists = self._list(lambda pairs: list(zip(keys(pairs.field(0)), items(pairs.field(1)))))
 
@@ -153,14 +164,14 @@ class Converters:
             coarser = (pyarrow.time64 if self._types.is_time(kind) else pyarrow.duration)("us")
         truncated = array.cast(coarser, safe=False)
         if not truncated.cast(kind).equals(array):
-            self._notes.add(nanoseconds_note(path))
+            self.notes.add(nanoseconds_note(path))
         return truncated
 
     def _interval(self, path: str, months: int, days: int, nanoseconds: int) -> float | str:
         if not months:
             return (days * _DAY * 10**9 + nanoseconds) / 10**9
         text = f"P{months}M{days}DT{Decimal(nanoseconds) / 10**9:f}S"
-        self._notes.add(
+        self.notes.add(
             f"column {path!r}: intervals with months have no fixed length, and are imported as "
             f"strings such as {text}",
             ("months", path),

@@ -4,48 +4,55 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.formats.arrow_values import (
-    Convert,
-    Converters,
-    check_names,
-    nanoseconds_note,
-)
+from velocity.py.cli.formats.arrow_values import Convert, Converters, nanoseconds_note
 from velocity.py.cli.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_large
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.streams import missing_library
 
 BATCH = 10_000  # rows in memory at a time
 BATCH_BYTES = 8 << 20  # limits a batch of large rows
 
+_STREAMING = {"pre_buffer": False, "buffer_size": 1 << 16}  # instead of a row group at a time
 _END_OF_STREAM = (b"\xff\xff\xff\xff\0\0\0\0", b"\0\0\0\0")  # the second: before Arrow 0.15
 
 
-def rows(file: IO[bytes], format: str, notes: Notes) -> Iterator[tuple[int, Any]]:
+def rows(
+    file: IO[bytes], format: str, options: ReadOptions, notes: Notes
+) -> Iterator[tuple[int, Any]]:
     """Yield each row as a document, with its number. Raises CorruptInputError."""
     try:
         import pyarrow
     except ImportError:
         raise missing_library(f"--format {format}", "pyarrow") from None
+    read = _parquet if format == "parquet" else _arrow
     try:
-        yield from enumerate((_parquet if format == "parquet" else _arrow)(file, notes), 1)
+        yield from enumerate(read(file, Converters(options, notes)), 1)
     except pyarrow.ArrowNotImplementedError as error:
         raise InputError(
             f"the {format} file has a type or feature that pyarrow cannot read: {error}"
         ) from None
     except MemoryError:  # pyarrow's is also an ArrowException
         raise
-    except (pyarrow.ArrowException, OSError, EOFError, ValueError, OverflowError) as error:
+    except (
+        pyarrow.ArrowException,
+        OSError,
+        EOFError,
+        KeyError,
+        ValueError,
+        OverflowError,
+    ) as error:
         raise CorruptInputError(f"the {format} file is truncated or corrupt: {error}") from None
 
 
-def _parquet(file: IO[bytes], notes: Notes) -> Iterator[Any]:
+def _parquet(file: IO[bytes], converters: Converters) -> Iterator[Any]:
     from pyarrow.parquet import ParquetFile
 
-    metadata = ParquetFile(file).metadata
+    metadata = _checked_metadata(ParquetFile(file, page_checksum_verification=True, **_STREAMING))
     leaves = [metadata.schema.column(number) for number in range(metadata.num_columns)]
 
     def reader(int96_unit: str) -> Any:
@@ -55,18 +62,29 @@ def _parquet(file: IO[bytes], notes: Notes) -> Iterator[Any]:
             # As dictionaries, so that a long value that many rows repeat is in memory only once.
             read_dictionary=_dictionary_encoded(metadata),
             coerce_int96_timestamp_unit=int96_unit,
-            page_checksum_verification=True,
-            pre_buffer=False,
-            buffer_size=1 << 16,
+            **_STREAMING,
         )
 
     source = reader("us")  # as nanoseconds, years outside 1677 to 2262 would wrap around
     intervals = (leaf.converted_type == "INTERVAL" for leaf in leaves)
-    batches = _parquet_batches(source)
-    yield from _rows(source.schema_arrow, batches, intervals, lambda: metadata.num_rows, notes)
+    schema, batches = source.schema_arrow, _parquet_batches(source)
+    yield from _rows(schema, batches, lambda: metadata.num_rows, converters, intervals)
     for leaf in leaves:
         if leaf.physical_type == "INT96" and _has_nanoseconds(source, reader("ns"), leaf.path):
-            notes.add(nanoseconds_note(leaf.path))
+            converters.notes.add(nanoseconds_note(leaf.path))
+
+
+def _checked_metadata(source: Any) -> Any:
+    """Return a file's metadata after a scan of its pages, which takes little time and memory.
+
+    Without the scan, access to the corrupt metadata of a column aborts the process.
+    """
+    metadata = source.metadata
+    for group in map(metadata.row_group, range(metadata.num_row_groups)):
+        if group.total_byte_size > ENCODED_MAX * max(group.num_rows, 1):
+            raise CorruptInputError(str(too_large()))
+    source.scan_contents()
+    return metadata
 
 
 def _dictionary_encoded(metadata: Any) -> list[int]:
@@ -86,11 +104,10 @@ def _parquet_batches(source: Any, columns: list[str] | None = None) -> Iterator[
     total = 0
     for number in range(source.num_row_groups):
         group = source.metadata.row_group(number)
-        chunks = [group.column(each) for each in range(group.num_columns)]
         count = max(group.num_rows, 1)
-        values = sum(chunk.num_values for chunk in chunks) // count
-        size = sum(chunk.total_uncompressed_size for chunk in chunks) // count
-        if values > DOCUMENT_MAX or size > ENCODED_MAX:
+        values = sum(group.column(each).num_values for each in range(group.num_columns)) // count
+        size = group.total_byte_size // count
+        if values > DOCUMENT_MAX:
             raise CorruptInputError(str(too_large()))
         length = max(1, min(BATCH, BATCH_BYTES // max(size + 8 * values, 1)))
         for batch in source.iter_batches(length, [number], columns, use_threads=False):
@@ -127,13 +144,13 @@ def _timestamps(array: Any) -> Iterator[Any]:
         yield from _timestamps(array.values)
 
 
-def _arrow(file: IO[bytes], notes: Notes) -> Iterator[Any]:
+def _arrow(file: IO[bytes], converters: Converters) -> Iterator[Any]:
     import pyarrow
 
     is_stream = file.read(6) != b"ARROW1"
     file.seek(0)
     if is_stream:
-        yield from _streams(file, notes)
+        yield from _streams(file, converters)
         return
     reader = pyarrow.ipc.open_file(file, options=pyarrow.ipc.IpcReadOptions(use_threads=False))
 
@@ -143,10 +160,10 @@ def _arrow(file: IO[bytes], notes: Notes) -> Iterator[Any]:
     def count() -> int:
         return sum(batch.num_rows for batch in batches())
 
-    yield from _rows(reader.schema, _slices(batches()), iter(()), count, notes)
+    yield from _rows(reader.schema, _slices(batches()), count, converters)
 
 
-def _streams(file: IO[bytes], notes: Notes) -> Iterator[Any]:
+def _streams(file: IO[bytes], converters: Converters) -> Iterator[Any]:
     """Yield the rows of concatenated Arrow streams."""
     import pyarrow
 
@@ -174,7 +191,7 @@ def _streams(file: IO[bytes], notes: Notes) -> Iterator[Any]:
     while True:
         file.seek(start)
         schema = pyarrow.ipc.open_stream(file).schema
-        yield from _rows(schema, _slices(batches()), iter(()), count, notes)
+        yield from _rows(schema, _slices(batches()), count, converters)
         if (start := file.tell()) == size:
             return
 
@@ -190,15 +207,13 @@ def _slices(batches: Iterator[Any]) -> Iterator[Any]:
 def _rows(
     schema: Any,
     batches: Iterator[Any],
-    intervals: Iterator[bool],
     count: Callable[[], int],
-    notes: Notes,
+    converters: Converters,
+    intervals: Iterable[bool] = (),
 ) -> Iterator[Any]:
     """Yield a document or an InputError for each row. `count` returns the number of rows."""
-    check_names(schema.names)
-    converters = Converters(notes, intervals)
-    converts = {field.name: converters.of_field(field, field.name) for field in schema}
-    name, index = _range_index(schema, count, notes)
+    converts = converters.of_schema(schema, intervals)
+    name, index = _range_index(schema, count, converters.notes)
     documents = (each for batch in batches for each in _documents(batch, converts))
     for number, document in enumerate(documents):
         if number < len(index) and isinstance(document, dict):

@@ -6,7 +6,8 @@ from datetime import datetime
 from itertools import islice
 from typing import IO, Any
 
-from velocity.py.cli.formats.selection import Selection, Table, as_text
+from velocity.py.cli.formats.cells import text_of
+from velocity.py.cli.formats.selection import Selection, Table
 from velocity.py.cli.formats.shapes import Shape
 from velocity.py.cli.formats.streams import missing_library
 
@@ -93,4 +94,4 @@ def _array(values: list[Any], kind: Any) -> Any:
 
     if kind is not None:
         return pyarrow.array(values, kind)
-    return pyarrow.array([v if v is None else as_text(v) for v in values], pyarrow.large_string())
+    return pyarrow.array([v if v is None else text_of(v) for v in values], pyarrow.large_string())

@@ -21,7 +21,9 @@ class ArrowParser:
         from pyarrow import compute, csv, string  # noqa: F401
 
         self._names = [str(number) for number in range(width)]
-        self._parse = csv.ParseOptions(delimiter=dialect.separator, quote_char=dialect.quote or False)
+        self._parse = csv.ParseOptions(
+            delimiter=dialect.separator, quote_char=dialect.quote or False
+        )
         self._convert = csv.ConvertOptions(
             check_utf8=False,
             column_types=dict.fromkeys(self._names, string()),
@@ -46,7 +48,9 @@ class ArrowParser:
             return None
         try:
             data = piece.encode()
-            read = csv.ReadOptions(use_threads=False, block_size=len(data) + 1, column_names=self._names)
+            read = csv.ReadOptions(
+                use_threads=False, block_size=len(data) + 1, column_names=self._names
+            )
             table = csv.read_csv(pyarrow.py_buffer(data), read, self._parse, self._convert)
         except ValueError:  # a row of another width, or a lone surrogate
             return None

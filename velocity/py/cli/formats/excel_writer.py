@@ -4,14 +4,24 @@ from __future__ import annotations
 
 import math
 import re
+import shutil
+import tempfile
 from collections.abc import Sequence
 from typing import IO, Any
+from zipfile import ZipFile, ZipInfo
 
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats.selection import Selection, Table, as_text
+from velocity.py.cli.formats.cells import text_of
+from velocity.py.cli.formats.selection import Selection, Table
 from velocity.py.cli.formats.shapes import EXACT_MAX
 from velocity.py.cli.formats.streams import missing_library
-from velocity.py.cli.formats.workbooks import AUTHOR, CELL_MAX, COLUMNS_MAX, ROWS_MAX
+from velocity.py.cli.formats.workbooks import (
+    AUTHOR,
+    CELL_MAX,
+    COLUMNS_MAX,
+    ROWS_MAX,
+    expands_too_much,
+)
 
 TITLE_MAX = 31  # characters of a sheet's name
 
@@ -37,7 +47,24 @@ def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
         for sheet in book.worksheets:
             sheet.close()
         raise
-    book.save(file)
+    with tempfile.TemporaryFile() as saved:
+        book.save(saved)
+        _copy(saved, file)
+
+
+def _copy(saved: IO[bytes], file: IO[bytes]) -> None:
+    """Copy a workbook. Decompress it if it is so repetitive that import would reject it."""
+    with ZipFile(saved) as source:
+        if not any(map(expands_too_much, source.infolist())):
+            saved.seek(0)
+            shutil.copyfileobj(saved, file)
+            return
+        with ZipFile(file, "w") as target:
+            for part in source.infolist():
+                stored = ZipInfo(part.filename, part.date_time)
+                stored.file_size = part.file_size
+                with source.open(part) as old, target.open(stored, "w") as new:
+                    shutil.copyfileobj(old, new)
 
 
 def _title(name: str, taken: list[str]) -> str:
@@ -75,7 +102,7 @@ def _cell(sheet: Any, selection: Selection, id: str, name: str, value: Any) -> A
         value = str(value)
     elif not isinstance(value, str):
         selection.warn(name, id, "lists, objects, bytes and datetimes become strings")
-    return _text_cell(sheet, selection, id, name, as_text(value))
+    return _text_cell(sheet, selection, id, name, text_of(value))
 
 
 def _text_cell(sheet: Any, selection: Selection, id: str | None, name: str, text: str) -> Any:

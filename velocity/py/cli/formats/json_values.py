@@ -29,11 +29,9 @@ _STRING_END = re.compile(r'\\.|"')
 _NUMBER_END = re.compile(r"[-+.eE\d]*\Z")
 
 
-def values(
-    text: Text, table: str | None = None, notes: Notes | None = None
-) -> Iterator[tuple[int, Any]]:
+def values(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int, Any]]:
     """Yield each value, or each item of its list `table`, with its line number."""
-    return _Json(text, table, notes or Notes([])).values()
+    return _Json(text, table, notes).values()
 
 
 def decoded(data: bytes, otherwise: str) -> str:

@@ -15,6 +15,7 @@ from velocity.py.cli.common.console import open_stream
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats import columnar
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.options import ReadOptions
 
 _NULL = "__HIVE_DEFAULT_PARTITION__"
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
@@ -87,7 +88,7 @@ def _unquoted(text: str) -> str:
         return text
 
 
-def rows(parts: list[Part], notes: Notes) -> Iterator[tuple[int, Any]]:
+def rows(parts: list[Part], options: ReadOptions, notes: Notes) -> Iterator[tuple[int, Any]]:
     """Yield the rows of all files, numbered consecutively. Raises CorruptInputError."""
     texts: dict[str, set[str | None]] = {}
     for part in parts:
@@ -100,7 +101,7 @@ def rows(parts: list[Part], notes: Notes) -> Iterator[tuple[int, Any]]:
                 "folders",
             )
     types = {key: _type([each for each in texts[key] if each is not None]) for key in texts}
-    return enumerate((each for part in parts for each in _rows(part, types, notes)), 1)
+    return enumerate((each for part in parts for each in _rows(part, types, options, notes)), 1)
 
 
 def _type(texts: list[str]) -> Callable[[str], Any]:
@@ -113,12 +114,14 @@ def _type(texts: list[str]) -> Callable[[str], Any]:
     return float if is_decimal and all(repr(float(text)) == text for text in texts) else str
 
 
-def _rows(part: Part, types: dict[str, Callable[[str], Any]], notes: Notes) -> Iterator[Any]:
+def _rows(
+    part: Part, types: dict[str, Callable[[str], Any]], options: ReadOptions, notes: Notes
+) -> Iterator[Any]:
     texts = part.keys()
     keys = {key: None if text is None else types[key](text) for key, text in texts.items()}
     with open_stream(part.path, "rb") as file:
         try:
-            for _, document in columnar.rows(file, "parquet", notes):
+            for _, document in columnar.rows(file, "parquet", options, notes):
                 if isinstance(document, InputError):
                     yield InputError(f"{document} in {part.path}")
                     continue

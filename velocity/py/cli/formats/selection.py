@@ -6,13 +6,11 @@ import pickle
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from datetime import datetime
 from typing import IO, Any
 
 from velocity._core.document import Document
 from velocity.py.api.collection import Collection
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.formats.shapes import Shape
 from velocity.py.language.id_field import ID
 
@@ -117,13 +115,6 @@ class Table:
     def rows(self) -> Iterator[Row]:
         self._file.seek(0)
         return (pickle.load(self._file) for _ in range(len(self)))
-
-
-def as_text(value: Any) -> str:
-    """Convert a value for a format that lacks its type: a datetime to ISO 8601, others to JSON."""
-    if isinstance(value, datetime):
-        return value.isoformat()
-    return value if isinstance(value, str) else dump_json(value)
 
 
 def _listed(fields: dict[str, str | None]) -> str:

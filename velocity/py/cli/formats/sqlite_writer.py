@@ -12,7 +12,8 @@ from datetime import datetime
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats.selection import Selection, Table, as_text
+from velocity.py.cli.formats.cells import text_of
+from velocity.py.cli.formats.selection import Selection, Table
 from velocity.py.cli.formats.sqlite import BOOLEAN, DATETIME, JSON, quoted
 
 
@@ -62,5 +63,5 @@ def _value(selection: Selection, id: str, name: str, value: Any, declared: str) 
         if not declared:
             effect = "lists, objects and datetimes among other types become strings"
             selection.warn(name, id, effect)
-        return as_text(value)
+        return text_of(value)
     return value

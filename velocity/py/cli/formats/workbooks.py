@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import IO, NamedTuple
 from xml.parsers import expat
-from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile
+from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile, ZipInfo
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.limits import DOCUMENT_MAX, too_large
@@ -62,6 +62,10 @@ def reporting_corruption() -> Iterator[None]:
         RuntimeError, OverflowError,
     ) as error:  # fmt: skip
         raise CorruptInputError(f"the xlsx file is truncated or corrupt: {error!s:.200}") from None
+
+
+def expands_too_much(part: ZipInfo) -> bool:
+    return part.file_size > max(RATIO_FROM, part.compress_size * RATIO_MAX)
 
 
 class Workbook:
@@ -201,7 +205,7 @@ class Workbook:
         info = self._parts.get(part.lower())
         if info is None or info.compress_type not in (ZIP_STORED, ZIP_DEFLATED):
             raise ValueError(f"{part} is missing, or has an unsupported compression")
-        if info.file_size > max(RATIO_FROM, info.compress_size * RATIO_MAX):
+        if expands_too_much(info):
             raise CorruptInputError(
                 f"the xlsx file is too large: {part} expands to {info.file_size >> 20:,} MiB, more "
                 f"than {RATIO_MAX} times its compressed size"

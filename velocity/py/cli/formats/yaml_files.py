@@ -38,7 +38,7 @@ def documents(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int
     Raises CorruptInputError.
     """
     try:
-        from ruamel import yaml
+        import ruamel.yaml as yaml
     except ImportError:
         raise missing_library("--format yaml", "ruamel.yaml") from None
     try:
