@@ -197,10 +197,10 @@ def edited(data, part, old, new):
 
 
 CELLS = [
-    (501, "00000", "00501", "format 00000"),
-    (2138, "00000\\-0000", "00000-2138", "as strings"),
-    (123456, '"ID-"0000', "ID-123456", "as strings"),
-    (8.45, "000.00", "008.45", "as strings"),
+    (501, "00000", "00501", "format '00000'"),
+    (2138, "00000\\-0000", "00000-2138", "become strings"),
+    (123456, '"ID-"0000', "ID-123456", "become strings"),
+    (8.45, "000.00", "008.45", "become strings"),
     (8.456, "000.00", 8.456, "without its format"),
     (0.155, "0.0%", 0.155, ""),
     (1234.567, '#,##0.00 "hours"', 1234.567, ""),
@@ -288,6 +288,7 @@ INVALID = {  # the second of three documents, and the cause
     "json far date": ('{"v": {"$date": {"$numberLong": "253402300800000"}}}', "between the years"),
     "yaml duplicate": ("{1: a, '1': b}", "duplicate field '1' in line 2"),
     "yaml tag": ("{v: !Ref x}", "unsupported tag '!Ref'"),
+    "yaml string": ("v:\u00a0x", "got the string 'v:\\xa0x' in line 2"),
     "yaml date": ("{v: 2023-02-29}", "'2023-02-29' is not a valid timestamp"),
     "yaml long integer": ("{v: 0x" + "f" * 5000 + "}", "integers must be between"),
 }
@@ -330,6 +331,11 @@ def test_value_is_kept_or_reported(format, written, value, note, load):
     pack = {"bson": bson.encode, "msgpack": msgpack.packb}.get(format)
     found, notes = load(f"a.{format}", pack({"v": written}) if pack else f'{{"v": {written}}}')
     assert found == [{"v": value}] and note in notes and bool(note) == bool(notes)
+
+
+def test_lines_that_are_skipped_with_invalid_json_are_reported(load):
+    found, notes = load("a.json", '{"n": }\n {"n": 1}\n{"n": 2}', *SKIP, code=1)
+    assert found == [{"n": 2}] and "lines 1 to 2" in notes
 
 
 def test_yaml_version_directive_and_empty_documents(load):

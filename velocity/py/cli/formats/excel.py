@@ -12,7 +12,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats import sheets
 from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.number_formats import NumberFormat
-from velocity.py.cli.formats.options import ReadOptions
+from velocity.py.cli.formats.options import ReadOptions, null_advice
 from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.tables import not_found
 from velocity.py.cli.formats.workbooks import Cell, Range, Workbook, reporting_corruption
@@ -115,8 +115,8 @@ class _Values:
             return self._format(style).shown(from_ISO8601(text))
         elif kind == "e":
             self._notes.add(
-                f"the error value {text:.20}, as in {_name(row, column)}, is a string unless you "
-                f"pass --null '{text:.20}'",
+                f"the error value {text!r:.20}, as in {_name(row, column)}, is imported as a "
+                f"string{null_advice(text)}",
                 text,
             )
         return text
@@ -132,9 +132,9 @@ class _Values:
         elif not format.pads:
             return number
         elif (value := format.padded(number)) is not None:
-            effect = f"numbers with the format {format.code} are imported as strings, as in {value}"
+            effect = f"numbers with the format {format.code!r} become strings, such as {value!r}"
         else:
-            effect = f"{number} is imported as a number, without its format {format.code}"
+            effect = f"{number} is imported as a number, without its format {format.code!r}"
         self._notes.add(f"cell {_name(row, column)}: {effect}", (column, format, value is None))
         return number if value is None else value
 

@@ -69,7 +69,14 @@ class _Json:
                     yield self._line, CorruptInputError(str(error))
                     return
                 yield self._line, error
-            if not self._next_object():
+            first, has_more = self._line, self._next_object()
+            if self._line > first + 1:
+                self._notes.add(
+                    "after invalid JSON, everything up to the next line that starts with '{' is "
+                    f"skipped, such as lines {first} to {self._line - 1}",
+                    "skipped",
+                )
+            if not has_more:
                 if self._source.broken:
                     yield self._line, CorruptInputError(self._source.broken)
                 return

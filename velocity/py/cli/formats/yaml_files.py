@@ -122,6 +122,11 @@ class _Builder:
     def _document(self, event: Any) -> Any:
         self._problem = None
         value = self._value(event, "", 0)
+        if isinstance(value, str):
+            return InputError(
+                f"a document must be a mapping, got the string {value!a:.80}{_line(event)}. A "
+                "colon must be followed by an ordinary space"
+            )
         return self._problem or value
 
     def _value(self, event: Any, field: str, depth: int) -> Any:
