@@ -97,6 +97,8 @@ nav:
           - guides/full-text-search.md
           - guides/dataframes.md
           - guides/import-export.md
+          - guides/file-formats.md
+          - guides/export.md
       - Concurrent access:
           - guides/transactions.md
           - guides/concurrency.md
