@@ -72,6 +72,11 @@ class SQLiteBackend(StorageBackend):
         with self.write_lock() as sql:
             return sql.execute(insert, (name, level, metadata)).rowcount == 1
 
+    def rename_entry(self, entry: CatalogEntry, name: str) -> bool:
+        update = "UPDATE OR IGNORE velocity_collections SET name = ? WHERE name = ? AND number = ?"
+        with self.write_lock() as sql:
+            return sql.execute(update, (name, entry.name, entry.number)).rowcount == 1
+
     def remove_entry(self, number: int) -> bool:
         with self.write_lock() as sql:
             sql.execute("DELETE FROM velocity_records WHERE number = ?", (number,))

@@ -56,7 +56,15 @@ LOG = [
     (20, [call("put_many", jobs("b", 2500, 2000)), create("later")]),
     (21, [call("put", "z", {"n": 1}, on=("later", 5)), call("create_index", "state")]),
     (22, [call("clear"), call("put", "c", {"n": 1})]),
-]
+    (23, [
+        call("put", "y", {"n": 2}, on=("later", 5)),
+        call("rename_collection", "later", "renamed", on=None),
+        call("put", "rejected", {"n": 3}, on=("later", 5)),
+        create("later"),
+        call("rename_collection", "later", "renamed", on=None),
+        call("put", "x", {"n": 4}, on=("renamed", 5)),
+    ]),
+]  # fmt: skip
 
 
 class Follower:
@@ -113,7 +121,9 @@ def test_checksums_and_events_agree_in_every_mode_and_across_restarts(follower):
     one = follower("one", storage_mode="memory-first")
     expected = one.apply(LOG)
     assert [type(each.error) for each in one.replies if type(each) is Failure] == [
-        velocity.DuplicateKeyError
+        velocity.DuplicateKeyError,
+        velocity.NotFoundError,
+        velocity.DuplicateKeyError,
     ]
     assert len(set(expected.values())) == len(LOG) - 1  # the second entry leaves no trace
     for end in range(1, len(LOG) + 1):
@@ -283,6 +293,7 @@ def test_only_the_log_changes_a_replica(follower):
         lambda: db["jobs"].create_index("state"),
         lambda: db["jobs"].evolve(None),
         lambda: db.create_collection("new"),
+        lambda: db.rename_collection("jobs", "new"),
         lambda: db.drop_collection("jobs"),
     ):
         with fixed_time(THEN), pytest.raises(velocity.ReadOnlyError, match="only the Raft log"):

@@ -312,3 +312,27 @@ def test_handles_stay_valid_after_a_snapshot_is_installed(tmp_path):
             one._backend.node.replica.db.backup(tmp_path / "snapshot")
             one._backend.node.replica.install(str(tmp_path / "snapshot"))
         assert jobs.put("a", {}) == jobs["a"].version == 2
+
+
+def test_a_rename_reaches_every_node_and_survives_a_restart(cluster):
+    one, two, _ = cluster.nodes.values()
+    one.create_collection("old", consistency="strong").put("a", {})
+    one.create_collection("scratch", consistency="local")
+    one.create_collection("hits", consistency="eventual")
+    old = two["old"]
+    old.put("b", {})
+    cluster.stop("n3")
+    for names in (("old", "scratch"), ("scratch", "old"), ("old", "hits")):
+        with pytest.raises(velocity.DuplicateKeyError):
+            one.rename_collection(*names)
+    with pytest.raises(velocity.ConsistencyError, match="eventual collection 'hits' cannot be"):
+        one.rename_collection("hits", "views")
+    one.rename_collection("old", "new")
+    one.rename_collection("scratch", "old")
+    for call in (lambda: old.put("c", {}), lambda: old.get("a")):
+        with pytest.raises(velocity.NotFoundError):
+            call()
+    restarted = cluster.start("n3")
+    eventually(restarted.cluster.leader)
+    assert list(restarted["new"]) == ["a", "b"] and "old" not in restarted
+    cluster.agree()

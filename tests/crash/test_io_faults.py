@@ -130,6 +130,20 @@ def test_failed_create_collection_leaves_the_database_intact(point, filled, dura
 
 
 @pytest.mark.parametrize("point", ["open", "write", "sync"])
+def test_failed_rename_collection_is_atomic(point, filled, durable):
+    with fault(point, errno.EIO), pytest.raises(StorageError):
+        filled.rename_collection("users", "people")
+    assert filled.list_collections() == ["users"] and contents(filled["users"]) == BEFORE
+    try:
+        durable.close()
+    except StorageError:
+        durable.close()
+    db = durable.open()
+    [name] = db.list_collections()
+    assert contents(db[name]) == BEFORE
+
+
+@pytest.mark.parametrize("point", ["open", "write", "sync"])
 def test_failed_drop_collection_is_atomic(point, filled, durable):
     with fault(point, errno.EIO), pytest.raises(StorageError):
         filled.drop_collection("users")

@@ -97,6 +97,7 @@ NAMING_A_COLLECTION = {
     "commit": lambda each: [[["put", [each.name, each._number], "b", {}, None, None]]],
     "create_collection": lambda each: [each.name],
     "drop_collection": lambda each: [each.name],
+    "rename_collection": lambda each: [each.name, each.name],
     "query": lambda each: [Query(each.name)],
     "transact": lambda each: [[], [], [BatchOperation("delete", each.name, "a")]],
 }
@@ -146,6 +147,32 @@ def test_the_fast_path_checks_the_role_and_the_collection(connect, db):
             client["jobs"].put_many((str(n), {}) for n in range(1000))
     assert limited["reports"].put("b", {}) == 1
     assert [each.fields for each in db["jobs"].values()] == [{"of": "jobs"}]
+
+
+def test_a_rename_requires_a_role_on_both_names_and_grants_follow_the_name(db, connect):
+    limited = connect(f"{WRITER} jobs")
+    for names in (("secrets", "secrets2"), ("jobs", "other")):
+        with denied():
+            limited.rename_collection(*names)
+    limited.rename_collection("jobs", "secrets2")
+    limited.rename_collection("secrets2", "jobs")
+    jobs = limited["jobs"]
+    assert jobs.get("a") == {"of": "jobs"}
+    db.rename_collection("jobs", "private")
+    with pytest.raises((PermissionDeniedError, velocity.NotFoundError)):
+        jobs.get("a")
+
+
+def test_frames_without_a_name_tag_lose_access_with_a_rename(db, tmp_path):
+    call = RemoteNames("jobs", db["jobs"]._number).get("a")
+    with velocity.serve(db, f"unix:{tmp_path}/s") as server, Raw(*server.addresses) as raw:
+        raw.send(0, HELLO, hello(bytes(16), token=f"{READER} jobs"))
+        assert raw.channel.receive().kind == WELCOME
+        raw.send(1, call.kind, call.payload)
+        assert raw.channel.receive().kind == call.kind
+        db.rename_collection("jobs", "private")
+        raw.send(2, call.kind, call.payload)
+        assert isinstance(error_of(decoded(raw.channel.receive().payload)), PermissionDeniedError)
 
 
 @pytest.mark.parametrize("through_mailbox", [False, True])

@@ -34,6 +34,7 @@ DATABASE_CALLS = {
     "create_collection": lambda db: db.create_collection("more"),
     "collection": lambda db: db.collection("users"),
     "[]": lambda db: db["users"],
+    "rename_collection": lambda db: db.rename_collection("users", "people"),
     "drop_collection": lambda db: db.drop_collection("users"),
     "list_collections": lambda db: db.list_collections(),
     "batch": lambda db: db.batch([velocity.BatchOperation("insert", "users", id="b", fields={})]),

@@ -145,6 +145,23 @@ def test_created_and_dropped_collections_are_visible(owner, reader):
     assert reader["c49"]["a"].fields == {"f49": 49}
 
 
+def test_renames_are_visible_and_survive_a_kill(owner, reader):
+    users = reader["users"]
+    owner.do('db.create_collection("jobs").put("a", {})')
+    owner.do(
+        '[db.rename_collection(*n) for n in [("users", "t"), ("jobs", "users"), ("t", "jobs")]]'
+    )
+    owner.do('db.put("jobs", "new", {"n": -1})')
+    reader.refresh()
+    assert list(reader["users"]) == ["a"] and len(reader["jobs"]) == 2001
+    assert reader.explain("jobs", {"n": -1})["index"] == ["n_1"]
+    with pytest.raises(velocity.NotFoundError, match="was renamed"):
+        users.get("u0001")
+    owner.kill()
+    with velocity.open(reader.config.data_dir) as db:
+        assert {name: len(db[name]) for name in db} == {"jobs": 2001, "users": 1}
+
+
 def test_index_and_schema_changes_are_visible(owner, reader):
     users = reader["users"]
     owner.do('users.create_index("text", where={"n": {"$gt": 10}}); users.drop_index("n_1")')

@@ -44,6 +44,7 @@ NOT_COMPARED = {
     "memoize": "takes a function, and calls only other methods of the table",
     "metrics": "reports timings and sizes",
     "owner": "describes the backend",
+    "rename_collection": "is optional; tests/conformance/documents/test_rename.py covers it",
     "run_transaction": "takes a function, and calls only transaction",
     "slow_queries": "reports timings",
     **{

@@ -81,6 +81,42 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     return VEL_OK;
 }
 
+vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, catalog_name *out) {
+    engine_requires_lock(e);
+    if (buffer_reserve(&e->old_names, sizeof out->text)) return VEL_E_NOMEM;
+    *out = (catalog_name){strndup(text, size), size};
+    vel_status status = out->text ? slab_charge(&e->slab, size) : VEL_E_NOMEM;
+    if (status) free(out->text);
+    return status;
+}
+
+void catalog_swap_name(vel_engine *e, vel_collection *c, catalog_name *name) {
+    engine_requires_lock(e);
+    catalog_name old = {c->name, c->name_size};
+    uint32_t at = 0;
+    while (e->alive[at] != c) at++;
+    e->alive_hashes[at] = (uint32_t)xxh3_64(name->text, name->size, 0);
+    c->name_size = name->size;
+    atomic_set_release(&c->name, name->text);
+    *name = old;
+}
+
+void catalog_retire_name(vel_engine *e, catalog_name name) {
+    engine_requires_lock(e);
+    slab_uncharge(&e->slab, name.size);
+    memcpy(e->old_names.data + e->old_names.size, &name.text, sizeof name.text);
+    e->old_names.size += sizeof name.text;
+}
+
+void catalog_free_old_names(vel_engine *e) {
+    char *name;
+    for (size_t at = 0; at < e->old_names.size; at += sizeof name) {
+        memcpy(&name, e->old_names.data + at, sizeof name);
+        free(name);
+    }
+    buffer_free(&e->old_names);
+}
+
 vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
     /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
     vel_assert(!e->opened || mutex_is_held(&e->commit_lock) || mutex_is_held(&e->catalog_lock));

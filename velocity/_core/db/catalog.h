@@ -21,6 +21,19 @@ uint64_t catalog_own_memory(uint32_t name_size);
 /* Add a collection without logging it (recovery). Requires: not shared yet, or commit_lock. */
 vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t *name,
                        uint32_t name_size, vel_collection **out);
+/* A name in memory that belongs to no collection. */
+typedef struct {
+    char *text;
+    uint32_t size;
+} catalog_name;
+
+/* A rename in memory has three steps, of which only the first can fail: copy the new name, swap it
+ * with the collection's (twice, to revert that), and retire the one that is left. Each requires
+ * commit_lock, and no other rename may come in between. */
+vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, catalog_name *out);
+void catalog_swap_name(vel_engine *e, vel_collection *c, catalog_name *name);
+void catalog_retire_name(vel_engine *e, catalog_name name);
+void catalog_free_old_names(vel_engine *e);
 /* Requires: no handles, a closed hash table, partitions_close, and an attached thread state. */
 void collection_free(vel_collection *c);
 /* Returns NULL if the collection does not exist or was dropped. Requires commit_lock. */

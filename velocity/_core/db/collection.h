@@ -17,10 +17,10 @@
 
 /* The order avoids padding, since a dropped collection keeps its struct until the engine closes. */
 typedef struct vel_collection {
-    /* Constant after creation. */
+    /* Constant after creation, except for the name, which changes under commit_lock. */
     uint32_t id;              /* never reused after a drop */
     uint32_t index;           /* in vel_engine.collections */
-    char *name;               /* UTF-8, NUL-terminated */
+    char *name;               /* UTF-8, NUL-terminated; see collection_name */
     vel_names *names;
     uint32_t name_size;       /* bytes */
     uint8_t level;            /* consistency: 0 local .. 3 strong */
@@ -73,6 +73,15 @@ typedef struct vel_collection {
 
 VEL_INLINE bool collection_dropped(const vel_collection *c) {
     return atomic_get_acquire(&c->dropped);
+}
+/* The current name. It needs no lock, and stays valid until the engine is freed. */
+VEL_INLINE const char *collection_name(const vel_collection *c) {
+    return atomic_get_acquire(&c->name);
+}
+/* Whether the collection was dropped, or has another name than this result of collection_name. */
+VEL_INLINE bool collection_gone(const vel_collection *c, const char *name) {
+    const char *current = collection_name(c);
+    return collection_dropped(c) || (vel_unlikely(current != name) && strcmp(current, name));
 }
 VEL_INLINE uint64_t collection_metadata_changes(const vel_collection *c) {
     return atomic_get_relaxed(&c->metadata_changes);

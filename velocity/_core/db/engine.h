@@ -94,6 +94,7 @@ struct vel_engine {
     epoch_limbo limbo;
     vel_collection **collections;  /* including dropped ones; freed at close */
     uint32_t *alive_hashes;   /* hashes of the names in `alive`, for fast lookup */
+    vel_buffer old_names;     /* char *: from before renames; threads without a lock may use them */
     vel_collection **alive;   /* excluding dropped ones, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
     vel_stamps stamps;

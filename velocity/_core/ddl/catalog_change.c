@@ -141,10 +141,12 @@ vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error) {
     return status;
 }
 
-/* A change to one collection: add it to the manifest, remove it, or replace its metadata. */
+/* A change to one collection: add it to the manifest, remove it, or replace its name or its
+ * metadata. */
 typedef struct {
     vel_collection *c;
-    bool sets_metadata;        /* otherwise the change sets `listed` */
+    enum { SETS_LISTED, SETS_NAME, SETS_METADATA } kind;
+    catalog_name name;
     bool listed;
     uint8_t *metadata;         /* malloc'ed */
     uint32_t metadata_size;
@@ -154,7 +156,9 @@ typedef struct {
 static void change_swap(vel_engine *e, catalog_change *x) {
     catalog_change old = *x;
     pthread_mutex_lock(&e->commit_lock);
-    if (x->sets_metadata) {
+    if (x->kind == SETS_NAME) {
+        catalog_swap_name(e, x->c, &old.name);
+    } else if (x->kind == SETS_METADATA) {
         old.metadata = x->c->metadata;
         old.metadata_size = x->c->metadata_size;
         x->c->metadata = x->metadata;
@@ -210,7 +214,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
 }
 
 static vel_status list_collection(vel_engine *e, vel_collection *c, bool listed, vel_error *error) {
-    catalog_change x = {.c = c, .listed = listed};
+    catalog_change x = {.c = c, .kind = SETS_LISTED, .listed = listed};
     return change_store(e, &x, error);
 }
 
@@ -226,7 +230,7 @@ static vel_status metadata_check(size_t size, vel_error *error) {
 
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error) {
-    catalog_change x = {.c = c, .sets_metadata = true};
+    catalog_change x = {.c = c, .kind = SETS_METADATA};
     vel_status status = metadata_check(size, error);
     if (!status) status = engine_enter(e);
     if (status) return status;
@@ -238,7 +242,7 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
     return status;
 }
 
-/* --- create and drop -------------------------------------------------------------------------- */
+/* --- create, rename and drop ------------------------------------------------------------------ */
 
 /* Take catalog_lock. Compaction yields the lock while catalog_waiters is not zero. */
 static void lock_catalog(vel_engine *e) {
@@ -289,6 +293,32 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
         return catalog_create(e, name, name_size, level, metadata, metadata_size, out, error);
     if (!status) *out = c;
+    return status;
+}
+
+vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, const char *new_name,
+                          size_t new_size, vel_error *error) {
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    lock_catalog(e);
+    pthread_mutex_lock(&e->commit_lock);
+    catalog_change x = {.c = catalog_by_name(e, name, name_size), .kind = SETS_NAME};
+    if (!x.c) status = VEL_NOT_FOUND;
+    else if (catalog_by_name(e, new_name, new_size)) status = VEL_MISMATCH;
+    else if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
+    else status = catalog_copy_name(e, new_name, (uint32_t)new_size, &x.name);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) {
+        status = change_store(e, &x, error);
+        pthread_mutex_lock(&e->commit_lock);
+        catalog_retire_name(e, x.name);
+        waiters_wake_all(e, x.c);
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    pthread_mutex_unlock(&e->catalog_lock);
+    engine_leave(e);
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+        return catalog_rename(e, name, name_size, new_name, new_size, error);
     return status;
 }
 

@@ -1,4 +1,4 @@
-/* catalog_change.h: creates, alters and drops collections, and stores them in the manifest.
+/* catalog_change.h: creates, changes and drops collections, and stores them in the manifest.
  *
  * Threads: see each function; engine.h lists the locks and their order.
  */
@@ -16,6 +16,10 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
  * on return. Without the GIL. */
 vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_collection **out,
                         vel_error *error);
+/* Rename a collection. VEL_NOT_FOUND: there is none; VEL_MISMATCH: the new name is taken. Durable
+ * on return; on failure the name is unchanged. Without the GIL. */
+vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, const char *new_name,
+                          size_t new_size, vel_error *error);
 /* Remove a collection from the live list once its drop is on disk. Requires commit_lock. */
 void catalog_mark_dropped(vel_engine *e, vel_collection *c);
 /* Free the memory of a collection after catalog_mark_dropped. Requires catalog_lock. */

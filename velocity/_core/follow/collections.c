@@ -41,6 +41,12 @@ static vel_status update_collection(vel_follower *f, const manifest_collection *
         status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
         if (status) return status;
         count_change(f);
+    } else if (c->name_size != m->name_size || memcmp(c->name, m->name, m->name_size)) {
+        catalog_name name;
+        if ((status = catalog_copy_name(e, m->name, m->name_size, &name))) return status;
+        catalog_swap_name(e, c, &name);
+        catalog_retire_name(e, name);
+        count_change(f);
     }
     if (m->names_size) status = names_read(c->names, m->names, m->names_size);
     c->names_logged = names_count(c->names);

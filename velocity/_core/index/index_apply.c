@@ -163,7 +163,8 @@ vel_status index_refuse(const vel_index *ix, index_conflict *first, vel_error *e
     int size = fields.size > 2 ? (int)fields.size - 2 : 0;
     vel_status status = vel_fail(error, VEL_E_UNIQUE, 0, NULL, 0,
                                  "unique index '%.60s' of collection '%.80s' (on %.*s)", ix->name,
-                                 ix->collection->name, size, size ? (char *)fields.data : "");
+                                 collection_name(ix->collection), size,
+                                 size ? (char *)fields.data : "");
     error->conflict = first;
     buffer_free(&fields);
     return status;

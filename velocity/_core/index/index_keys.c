@@ -23,7 +23,7 @@ static vel_status key_error(const vel_index *ix, vel_status status, const vel_pa
     int size = path->text_size < 80 ? (int)path->text_size : 80;
     return vel_fail(error, VEL_E_UNINDEXABLE, 0, NULL, 0,
                     "index '%.60s' of collection '%.60s': field '%.*s' "
-                    "%s", ix->name, ix->collection->name,
+                    "%s", ix->name, collection_name(ix->collection),
                     size, (const char *)path->text, why);
 }
 

@@ -253,6 +253,7 @@ void engine_free(vel_engine *e) {
     free(e->collections);
     free(e->alive);
     free(e->alive_hashes);
+    catalog_free_old_names(e);
     free(e->calls);
     pthread_mutex_destroy(&e->commit_lock);
     pthread_mutex_destroy(&e->catalog_lock);

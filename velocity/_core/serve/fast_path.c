@@ -1,6 +1,7 @@
 /* fast_path.c: see fast_path.h. */
 #include "serve/fast_path.h"
 
+#include "base/xxh3.h"
 #include "value/edit.h"
 #include "value/record.h"
 
@@ -20,8 +21,12 @@ static vel_status write_names(vel_buffer *out, const vel_names *names, uint32_t 
     return status;
 }
 
+uint32_t fast_path_name_tag(const char *name) {
+    return (uint32_t)(xxh3_64(name, strlen(name), 0) % 0xFFFFFFu) + 1;
+}
+
 vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
-                                uint32_t known, uint32_t count, uint8_t flags) {
+                                uint32_t known, uint32_t count, uint8_t flags, uint32_t name_tag) {
     size_t at = out->size;
     vel_status status = buffer_reserve(out, REQUEST_HEAD);
     if (status) return status;
@@ -30,7 +35,7 @@ vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_
     store_u32(p + 4, known);
     store_u32(p + 8, 0);
     store_u32(p + 12, count);
-    store_u32(p + 16, flags);
+    store_u32(p + 16, flags | name_tag << 8);
     out->size += REQUEST_HEAD;
     return names ? write_names(out, names, known, at + 8) : VEL_OK;
 }
@@ -79,13 +84,13 @@ vel_status fast_path_read_head(const uint8_t *data, size_t size, fast_path_reque
     out->known = load_u32(data + 4);
     out->names_size = load_u32(data + 8);
     out->count = load_u32(data + 12);
-    uint32_t flags = load_u32(data + 16);
-    out->flags = (uint8_t)flags;
+    out->flags = data[16];
+    out->name_tag = load_u32(data + 16) >> 8;
     out->names = data + REQUEST_HEAD;
     out->end = data + size;
     if (out->names_size > size - REQUEST_HEAD) return refuse(why, "truncated field names");
     out->items = out->names + out->names_size;
-    if (flags & ~(uint32_t)FAST_PATH_WANT_CURRENT) return refuse(why, "unknown flags");
+    if (out->flags & ~FAST_PATH_WANT_CURRENT) return refuse(why, "unknown flags");
     if (out->known > NAMES_MAX) return refuse(why, "too many field names");
     /* The shortest item, a one-byte id, takes three bytes. */
     if (out->count > FAST_PATH_ITEMS_MAX || out->count > (size_t)(out->end - out->items) / 3)

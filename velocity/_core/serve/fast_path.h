@@ -24,15 +24,18 @@ typedef struct {
     uint32_t known;        /* number of names that match the server's */
     uint32_t count;        /* of the items: ids to read, or operations */
     uint8_t flags;
+    uint32_t name_tag;     /* of the collection's name; 0: any name */
     const uint8_t *names;  /* a DEFINE payload of the names from known + 1 on */
     uint32_t names_size;   /* 0: none */
     const uint8_t *items, *end;
 } fast_path_request;
 
+/* The 24 bits by which a request detects that its collection was renamed. Never 0. */
+uint32_t fast_path_name_tag(const char *name);
 /* Append a request header with the names beyond `known` (none if `names` is NULL). Returns VEL_OK
  * or VEL_E_NOMEM. */
 vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
-                                uint32_t known, uint32_t count, uint8_t flags);
+                                uint32_t known, uint32_t count, uint8_t flags, uint32_t name_tag);
 vel_status fast_path_write_id(vel_buffer *out, const uint8_t *id, size_t id_size);
 /* Append an operation. Its `expiry` is a time to live in ns; 0: none. */
 vel_status fast_path_write_operation(vel_buffer *out, const vel_write *w);

@@ -280,6 +280,11 @@ vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, siz
     vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
     status = handler_enter(a, q.request.collection, &q.collection);
+    uint32_t tag = q.request.name_tag;
+    if (!status && tag && tag != fast_path_name_tag(collection_name(q.collection))) {
+        handler_leave(a);
+        status = VEL_NOT_FOUND;
+    }
     if (status == VEL_NOT_FOUND) {
         fast_path_reply dropped = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};
         return fast_path_end_reply(out, reply_at, &dropped, NULL, 0);

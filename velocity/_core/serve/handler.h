@@ -41,7 +41,7 @@ vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out);
 void handler_leave(vel_handler *a);
 /* Whether a call's collection is this one, and Python has installed its schema. */
 VEL_INLINE bool handler_may_use(const vel_collection *c, named_collection named) {
-    return equals(named.name, c->name) && atomic_get_acquire(&c->ready);
+    return equals(named.name, collection_name(c)) && atomic_get_acquire(&c->ready);
 }
 
 /* The results of a request, besides its reply. */

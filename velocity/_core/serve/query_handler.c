@@ -212,7 +212,7 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
                           handler_result *result) {
     const query_call *call = &x->call;
     vel_collection *c = x->collection = statement->collection;
-    if (engine_usable(x->table->engine) || collection_dropped(c) ||
+    if (engine_usable(x->table->engine) || collection_gone(c, statement->name) ||
         names_count(c->names) > REPLY_NAMES_MAX)
         return VEL_MISMATCH;
     /* One more document shows whether more follow. */

@@ -34,12 +34,12 @@ static void evict(vel_statements *t, vel_statement **set, uint32_t way) {
     set[STATEMENT_WAYS - 1] = NULL;
 }
 
-/* Retire the statements of dropped collections, or all. */
+/* Retire the statements of dropped or renamed collections, or all. */
 static void sweep(vel_statements *t, bool all) {
     for (uint32_t i = 0; i < STATEMENT_SETS; i++) {
         vel_statement **set = t->sets[i];
         for (uint32_t way = 0; way < STATEMENT_WAYS && set[way];) {
-            if (all || collection_dropped(set[way]->collection)) evict(t, set, way);
+            if (all || collection_gone(set[way]->collection, set[way]->name)) evict(t, set, way);
             else way++;
         }
     }

@@ -19,6 +19,7 @@
 typedef struct vel_statement {
     void *owner;
     vel_collection *collection;
+    const char *name;            /* of the collection, as in the key; from collection_name */
     const uint8_t *key;
     uint32_t key_size;
     uint32_t plan_count;
@@ -46,8 +47,8 @@ vel_statement *statements_close(vel_statements *t);
 /* Replace the statement of a key. One without plans only removes its predecessor, and is retired
  * at once. */
 void statements_put(vel_statements *t, vel_statement *statement);
-/* Retire the statements of dropped collections, or all. Return the retired statements that no
- * request uses, as a list. */
+/* Retire the statements of dropped or renamed collections, or all. Return the retired statements
+ * that no request uses, as a list. */
 vel_statement *statements_collect(vel_statements *t, bool all);
 
 /* Find the statement of a key, for use until statements_leave. Returns NULL if there is none. */

@@ -496,6 +496,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return the names of all queues. See `VelocityDB.list_queues`."""
     memoize = _memoize
     """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
+    rename_collection = waits(VelocityDB.rename_collection)
+    """Rename a collection. See `VelocityDB.rename_collection`."""
     drop_collection = waits(VelocityDB.drop_collection)
     """Drop a collection. See `VelocityDB.drop_collection`."""
     list_collections = waits(VelocityDB.list_collections)

@@ -390,6 +390,21 @@ class Backend(Protocol):
         """
         return self.create_collection(name, schema, level)
 
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        """Rename a collection atomically. By default, raise `ConfigError`.
+
+        Args:
+            name: The name of the collection.
+            new_name: Its new name.
+
+        Returns:
+            False if a collection named `new_name` exists, otherwise True.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
+        raise unsupported("rename_collection")
+
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         """Store documents of another database as they are. By default, raise `ConfigError`.
 

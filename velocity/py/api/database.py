@@ -11,6 +11,7 @@ import inspect
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from datetime import timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
@@ -398,6 +399,30 @@ class VelocityDB:
         return iter(self.list_collections())
 
     @intercepted
+    def rename_collection(self, name: str, new_name: str) -> None:
+        """Rename a collection atomically, without copying its documents or rebuilding its indexes.
+
+        Its existing handles and change streams raise `NotFoundError` afterwards, as after a drop.
+        The call waits for a concurrent change of the schema or the indexes.
+
+        Args:
+            name: The name of the collection.
+            new_name: Its new name.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+            DuplicateKeyError: A collection named `new_name` exists.
+            SchemaError: The new name is invalid.
+            ConsistencyError: It is an eventual collection of a cluster.
+        """
+        with self._freeing(name):
+            if not self._backend.rename_collection(name, new_name):
+                raise DuplicateKeyError(
+                    f"cannot rename {name!r}: collection {new_name!r} already exists"
+                )
+        self._forget_handles([new_name])
+
+    @intercepted
     def drop_collection(self, name: str) -> None:
         """Drop a collection with all its documents and indexes.
 
@@ -407,8 +432,14 @@ class VelocityDB:
         Raises:
             NotFoundError: The collection does not exist.
         """
-        try:
+        with self._freeing(name):
             self._backend.drop_collection(name)
+
+    @contextmanager
+    def _freeing(self, name: str) -> Iterator[None]:
+        """Enclose a call after which no collection has this name."""
+        try:
+            yield
         except NotFoundError as error:
             error.args = (str(error).partition(_CREATE_ADVICE)[0],)
             self._suggest_name(error, name)

@@ -203,6 +203,7 @@ _TABLE = (
     Method(_DB, "collection", "_collection", _READ),
     Method(_DB, "list_collections", "list_collections", _READ),
     Method(_DB, "create_collection", "_create_collection", _WRITE, changes_catalog=True),
+    Method(_DB, "rename_collection", "rename_collection", _WRITE, changes_catalog=True),
     Method(_DB, "drop_collection", "drop_collection", _WRITE, changes_catalog=True),
     # Batches and transactions
     Method(_DB, "batch", "batch", _WRITE, bounded=True, **_ONE_CALL),

@@ -158,10 +158,18 @@ class EmbeddedBackend(Backend):
         number = self.local_collection(name)._number
         dropped = self.engine.drop_collection(name)
         drop_search_index(self.engine, number)
-        if self.admin.servers or self._config.share:
-            time.sleep(NAME_LEASE)  # clients may use their cached handles for that long
+        self._outwait_name_leases()
         if not dropped:
             self.local_collection(name)  # a concurrent call dropped it first: raises
+
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        renamed = evolve.rename(self.local_collection(name), new_name)
+        self._outwait_name_leases()
+        return renamed
+
+    def _outwait_name_leases(self) -> None:
+        if self.admin.servers or self._config.share:
+            time.sleep(NAME_LEASE)  # clients may use their cached handles for that long
 
     def schema(self, collection: Collection) -> Schema | None:
         return evolve.stored_schema(read_metadata(direct(collection)))

@@ -27,7 +27,7 @@ from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, Connection
 from velocity.py.client.fast_arguments import WRITES, method_arguments
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import EDITS
+from velocity.py.wire.features import EDITS, RENAMES
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message
 from velocity.py.wire.values import decoded, encoded
 
@@ -176,8 +176,9 @@ class Documents(FastPathClient):
         if reply is None:
             return None
         if result_of(reply) != number:
-            raise NotFoundError(f"collection {name!r} was dropped")
-        names = RemoteNames(name, number, self.backend.default, EDITS in connection.features)
+            raise NotFoundError(f"collection {name!r} was dropped or renamed")
+        edits, renames = (each in connection.features for each in (EDITS, RENAMES))
+        names = RemoteNames(name, number, self.backend.default, edits, renames)
         self.server_names = cached = connection.instance, names
         return cached
 

@@ -84,6 +84,13 @@ class RpcBackend(Backend):
             return False
         return True
 
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        try:
+            self.call("rename_collection", None, name, new_name)
+        except DuplicateKeyError:
+            return False
+        return True
+
     def drop_collection(self, name: str) -> None:
         self.call("drop_collection", None, name)
 

@@ -276,6 +276,14 @@ class NodeBackend(EmbeddedBackend):
             reject_unique(name, schema)
         return not self._is_local(name) and self.replicated.create_collection(name, schema, level)
 
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        if self._current_part_of(name) is None:
+            self.local_collection(name)  # a missing collection is reported first
+            is_free = self._current_part_of(new_name) is None
+            return is_free and super().rename_collection(name, new_name)
+        self.replicated.writer.proposer.require_upgrade("rename a replicated collection")
+        return not self._is_local(new_name) and self.replicated.rename_collection(name, new_name)
+
     def drop_collection(self, name: str) -> None:
         if self._current_part_of(name) is None:
             super().drop_collection(name)

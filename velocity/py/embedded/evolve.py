@@ -95,6 +95,17 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
                 _fill(collection)
 
 
+@uninterrupted
+def rename(collection: CollectionBase, new_name: str) -> bool:
+    """Rename a collection. Return False if the new name exists.
+
+    It waits for changes of the schema and the indexes, which could neither finish nor be reverted
+    through a handle of the old name.
+    """
+    with _schema_lock, indexes.unchanging(collection):
+        return collection._engine.rename_collection(collection.name, new_name)
+
+
 def install(collection: CollectionBase, schema: Schema | None) -> None:
     """The part of `evolve` that replaces the schema and its indexes, and changes no document."""
     before = stored_schema(read_metadata(collection))

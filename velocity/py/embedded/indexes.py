@@ -7,7 +7,8 @@ open, the core adopts the entries from the runs or rebuilds them. See docs/guide
 from __future__ import annotations
 
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import (
@@ -100,6 +101,17 @@ def _lock_of(collection: CollectionBase, name: str) -> Any:
     key = id(collection._engine.root), collection._number, str(name)
     with _index_locks_guard:
         return _index_locks.setdefault(key, native_lock())
+
+
+@contextmanager
+def unchanging(collection: CollectionBase) -> Iterator[None]:
+    """Wait until no index of a collection is being created or dropped, and keep it so."""
+    own = id(collection._engine.root), collection._number
+    with _index_locks_guard, ExitStack() as held:
+        for key, lock in list(_index_locks.items()):
+            if key[:2] == own:
+                held.enter_context(lock)
+        yield
 
 
 def index_definition(

@@ -77,6 +77,14 @@ class MongoBackend(StorageBackend):
         self.check_open()
         return Source(self.connection, self.definitions, self.definitions.cached(number))
 
+    def source_of(self, collection: Collection) -> Source:
+        """Like `source`, but raises NotFoundError if the collection is known to be renamed."""
+        source = self.source(collection._number)
+        if source.definition.name != collection.name:
+            self.entry_of(collection)  # it may have its name back
+            return self.source(collection._number)
+        return source
+
     # --- the catalog ---
 
     def catalog(self) -> Iterable[CatalogEntry]:
@@ -94,6 +102,10 @@ class MongoBackend(StorageBackend):
     ) -> bool:
         return self.definitions.create(name, *self._new_entry(name, schema, level), sharded=False)
 
+    def rename_entry(self, entry: CatalogEntry, name: str) -> bool:
+        old = self.definitions.cached(entry.number)
+        return old.name == entry.name and self.definitions.rename(old, name)
+
     def remove_entry(self, number: int) -> bool:
         self.definitions.sweep()
         return self.definitions.drop(number)
@@ -110,7 +122,7 @@ class MongoBackend(StorageBackend):
         super().evolve(collection, schema)
 
     def prepare_definition(self, collection: Collection, definition: bytes) -> None:
-        source, new = self.source(collection._number), indexes_of(unpack(definition))
+        source, new = self.source_of(collection), indexes_of(unpack(definition))
         current = source.definition
         with self.definitions.using(current):
             ddl.create_indexes(self.connection, current.stored_name, new)
@@ -126,7 +138,7 @@ class MongoBackend(StorageBackend):
     # --- reads ---
 
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
-        source = self.source(collection._number)
+        source = self.source_of(collection)
         if not ids:
             self.entry_of(collection)  # raises NotFoundError if it was dropped
         for id in ids:
@@ -178,7 +190,7 @@ class MongoBackend(StorageBackend):
         filter: Mapping[str, Any] | None,
         since: int | ChangeEvent | None,
     ) -> Watch:
-        return self.watches.open(self.source(collection._number), filter, since)
+        return self.watches.open(self.source_of(collection), filter, since)
 
     def change_count(self, collection: Collection) -> int:
         raise unsupported("change_count")

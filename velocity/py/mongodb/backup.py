@@ -149,6 +149,10 @@ class _Backup:
         for name, definition in start.definitions.items():
             if name not in end.definitions:
                 self._stage.remove(definition.number)
+            elif end.definitions[name].name != definition.name:
+                raise BackupError(
+                    f"collection {definition.name!r} was renamed during the backup. Retry"
+                )
         for name, definition in end.definitions.items():
             if name not in start.definitions:
                 self._stage.add(definition.number, definition.name, definition.level)

@@ -33,7 +33,7 @@ CATALOG = "velocity.catalog"
 FORMAT = 1
 
 # Times in seconds.
-NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits for this long
+NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop or a rename waits
 CACHE_MAX = 60.0  # a definition of this age is read again, since dropDatabase leaves no tombstone
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
 PATIENCE = 10.0  # after this time, other clients finish a change of a definition
@@ -41,7 +41,7 @@ POLL = 0.02
 
 
 def dropped(name: str) -> NotFoundError:
-    return NotFoundError(f"collection {name!r} was dropped")
+    return NotFoundError(f"collection {name!r} was dropped or renamed")
 
 
 class Catalog:
@@ -50,7 +50,6 @@ class Catalog:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._cache: dict[int, Definition] = {}
-        self._confirmed: dict[int, float] = {}  # when a collection was last known to exist
         self._read_at: dict[int, float] = {}  # when the catalog last had its entry
         self._is_indexed = self._may_alter = False
 
@@ -70,7 +69,7 @@ class Catalog:
         """Read the definition of a collection that was seen before. Raises NotFoundError."""
         for definition in self._read({"_id": number, "name": {"$exists": True}}):
             return definition
-        self._confirmed[number] = self._read_at[number] = 0.0
+        self._read_at[number] = 0.0
         raise dropped(self._cache[number].name)
 
     def cached(self, number: int) -> Definition:
@@ -78,9 +77,10 @@ class Catalog:
         age = abs(time.time() - self._read_at[number])  # unlike time.monotonic, counts suspends
         return self._cache[number] if age < CACHE_MAX else self.current(number)
 
-    def is_leased(self, number: int) -> bool:
-        """Whether it is certain that no drop of the collection has returned."""
-        return abs(time.time() - self._confirmed[number]) < NAME_LEASE
+    def is_leased(self, number: int, name: str) -> bool:
+        """Whether it is certain that no drop or rename of the collection has returned."""
+        is_recent = abs(time.time() - self._read_at[number]) < NAME_LEASE
+        return is_recent and self._cache[number].name == name
 
     def using(self, definition: Definition, call: Call | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
@@ -102,7 +102,7 @@ class Catalog:
 
     def _remember(self, definition: Definition, asked: float) -> Definition:
         known = self._cache.get(definition.number)
-        self._confirmed[definition.number] = self._read_at[definition.number] = asked
+        self._read_at[definition.number] = asked
         if known == definition:
             return known  # with its cached properties
         if known is None or known.generation <= definition.generation:
@@ -145,6 +145,20 @@ class Catalog:
             self._bury(number, entry["stored_name"])
         return True
 
+    def rename(self, old: Definition, name: str) -> bool:
+        """Rename a collection. Return False if `old` is outdated, or if the name is taken.
+
+        The new generation makes other clients read the definition before their next write.
+        """
+        try:
+            renamed = self._replace(old, replace(_successor(old, old.metadata), name=name))
+        except RejectedError as error:
+            if error.code != DUPLICATE_KEY:
+                raise
+            return False
+        time.sleep(NAME_LEASE)
+        return renamed
+
     def sweep(self) -> None:
         """Remove the tombstones and unfinished collections that no client can refer to."""
         old = {
@@ -177,7 +191,7 @@ class Catalog:
     def _bury(self, number: int, stored_name: str) -> None:
         ddl.replace_with_tombstone(self._connection, stored_name, CATALOG)
         time.sleep(NAME_LEASE)
-        self._confirmed[number] = self._read_at[number] = 0.0
+        self._read_at[number] = 0.0
         change = {"$set": _state("dropped"), "$unset": {"name": "", "metadata": ""}}
         with self._connection.call(writes=True):
             self._entries.update_one({"_id": number, "state": "dropping"}, change)
@@ -194,7 +208,9 @@ class Catalog:
 
         On return, no write that ignores the new metadata can commit.
         """
-        new = _successor(old, metadata)
+        return self._replace(old, _successor(old, metadata))
+
+    def _replace(self, old: Definition, new: Definition) -> bool:
         with preparing(), self.using(old):
             self.settle(old)
             if not self._may_alter:  # find out before the catalog changes
@@ -204,9 +220,9 @@ class Catalog:
                 ddl.create_keys(self._connection, new)
         same = {"state": "live", "generation": old.generation, "metadata": old.metadata}
         new = replace(new, applying=time.time())
-        if not self._set(old.number, same, _changing(new)):
+        if not self._set(old.number, same, {"name": new.name, **_changing(new)}):
             return False
-        with finishing("The schema or the indexes may have changed. Repeat the call"):
+        with finishing("The name, the schema or the indexes may have changed. Repeat the call"):
             self._apply(new)
             if obsolete := sorted(set(old.key_tokens.values()) - set(new.key_tokens.values())):
                 ddl.delete_keys(self._connection, old.stored_name, obsolete)
@@ -264,7 +280,6 @@ class Use:
         self._catalog, self._number, self._call = catalog, number, call
 
     def __enter__(self) -> None:
-        self._asked = time.time()
         if self._call is not None:
             self._call.__enter__()
 
@@ -275,9 +290,7 @@ class Use:
         except RejectedError as translated:
             self._check_exists(translated)
             raise
-        if error is None:
-            self._catalog._confirmed[self._number] = self._asked
-        else:
+        if error is not None:
             self._check_exists(error)
 
     def _check_exists(self, error: BaseException) -> None:

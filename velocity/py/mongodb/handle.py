@@ -32,7 +32,7 @@ class MongoCollection(QueryingCollection):
     @property
     def _stale(self) -> bool:
         self._backend.check_open()
-        return not self._backend.definitions.is_leased(self._number) and super()._stale
+        return not self._backend.definitions.is_leased(self._number, self.name) and super()._stale
 
     @property
     def _intercepts(self) -> bool:  # type: ignore[override]

@@ -40,7 +40,7 @@ class QueryingCollection(StorageCollection):
 
     @property
     def _source(self) -> Source:
-        return self._backend.source(self._number)
+        return self._backend.source_of(self)
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         began, query = time.monotonic(), Query(self._source, filter)

@@ -8,6 +8,7 @@ from typing import Any
 
 from velocity._core.engine import FastPathHandler
 from velocity._core.errors import NotFoundError, PermissionDeniedError
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
 from velocity.py.records.results import Health, level_of
@@ -39,7 +40,7 @@ class Guard:
         self._db, self._permissions, self._execute = db, permissions, execute
         self._is_admin = permissions.allows(Role.ADMIN)
         self._default = db._backend.default
-        self._names: dict[int, str] = {}  # of collections, by their numbers, which are not reused
+        self._handles: dict[int, Collection] = {}  # by their numbers, which are not reused
         # Whether READ and APPLY frames are allowed only for some collections, or for none.
         self.checks_reads = not permissions.allows(Role.READ_ONLY)
         self.checks_writes = not permissions.allows(Role.READ_WRITE)
@@ -88,23 +89,25 @@ class Guard:
         return visible_health(self._permissions, result) if call.method.name == "health" else result
 
     def _authorize_documents(self, kind: int, number: int) -> None:
-        name = self._names.get(number)
-        if name is None:
-            self._names = names = _names_by_number(self._db)
-            if (name := names.get(number)) is None:
+        handle = self._handles.get(number)
+        if handle is None or handle._stale:
+            self._handles = handles = _handles_by_number(self._db)
+            if (handle := handles.get(number)) is None:
                 raise NotFoundError("the collection was dropped")
+        name = handle.name
         if not self._permissions.allows(Role.READ_ONLY, name):  # the error must not name it
             raise PermissionDeniedError("permission denied: no role is granted on this collection")
         if kind != READ:
             self._permissions.require("a write", Role.READ_WRITE, name)
 
 
-def _names_by_number(db: VelocityDB) -> dict[int, str]:
-    names = {}
+def _handles_by_number(db: VelocityDB) -> dict[int, Collection]:
+    handles = {}
     for name in db.list_collections():
         with suppress(NotFoundError):  # dropped concurrently
-            names[db._handle(name)._wire_number] = name
-    return names
+            handle = db._handle(name)
+            handles[handle._wire_number] = handle
+    return handles
 
 
 def visible_collections(permissions: Permissions, names: Iterable[str]) -> list[str]:

@@ -102,6 +102,10 @@ def _named_collection(call: WireCall) -> Iterable[Requirement]:
     return [(_ROLE_FOR[call.method.access], _name(_first_argument(call, "name")))]
 
 
+def _both_names(call: WireCall) -> Iterable[Requirement]:
+    return [(Role.READ_WRITE, _name(name)) for name in (*call.args, *call.kwargs.values())]
+
+
 def _query(call: WireCall) -> Iterable[Requirement]:
     query = _first_argument(call, "query")
     if not isinstance(query, Query):
@@ -148,6 +152,7 @@ _DATABASE_RULES: dict[str, Callable[[WireCall], Iterable[Requirement]]] = {
     "list_collections": _any_role,
     "owner": _any_role,
     "query": _query,
+    "rename_collection": _both_names,
     "slow_queries": _statistics,
     "stats": _statistics,
     "transact": _operations,

@@ -67,7 +67,7 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
     except NotFoundError:
         handle = None
     if handle is None or handle._wire_number != number:
-        raise NotFoundError(f"collection {name!r} was dropped")
+        raise NotFoundError(f"collection {name!r} was dropped or renamed")
     return handle
 
 

@@ -15,10 +15,11 @@ Features = frozenset[str]
 EDITS = "edits"  # an APPLY may contain edit programs
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 MAILBOX_QUERIES = "mailbox_queries"  # a mailbox accepts the CALL of a query
+RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
 UNMET = "unmet"  # a commit may request an unmet condition as its result
 
 # The features that every server of this release offers.
-OFFERED: tuple[str, ...] = (EDITS, LIMITS)
+OFFERED: tuple[str, ...] = (EDITS, LIMITS, RENAMES)
 
 
 def features_of(about: Mapping[str, Any]) -> Features:

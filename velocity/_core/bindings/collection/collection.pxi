@@ -89,6 +89,7 @@ cdef class CollectionBase:
     cdef object _inline_default  # its replacement for the engine's `default`
     cdef vel_engine *e
     cdef vel_collection *c
+    cdef const char *_name  # the collection's when this handle was made; owned by the engine
     cdef PyObject *holds[THREAD_STRIPES]  # created on first use, then constant
 
     def __cinit__(self, Engine engine not None, name):
@@ -97,6 +98,7 @@ cdef class CollectionBase:
         if type(name) is _InlineOf:
             self._waiting = (<_InlineOf>name).collection
             self._engine, self.e, self.c = engine, engine.e, self._waiting.c
+            self._name = self._waiting._name
             collection_hold(self.c)
             return
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
@@ -105,6 +107,11 @@ cdef class CollectionBase:
         cdef size_t size = len(encoded)
         with nogil:
             status = catalog_find(engine.e, bytes, size, &c)
+        if not status:
+            self._name = collection_name(c)
+            if strcmp(self._name, bytes):  # it has just been renamed
+                collection_release(c)
+                status = VEL_NOT_FOUND
         if status == VEL_NOT_FOUND:
             raise NotFoundError(
                 f"collection {name!r} does not exist. Create it with create_collection({name!r})")
@@ -145,7 +152,7 @@ cdef class CollectionBase:
 
     @property
     def name(self):
-        return text_of(self.c.name)
+        return text_of(self._name)
 
     @property
     def level(self):
@@ -153,12 +160,16 @@ cdef class CollectionBase:
 
     @property
     def _stale(self):
-        """Whether the collection was dropped, or the handle was replaced after a fork."""
+        """Whether the collection was dropped or renamed, or a fork has replaced the handle."""
         if has_moved(self):
             return True
         if self._engine._limits & LOCAL_OWNER:
             follow_local_owner(self._engine._root)
-        return bool(collection_dropped(self.c))
+        return self._is_gone()
+
+    @cython.final
+    cdef inline bint _is_gone(self) noexcept:
+        return collection_gone(self.c, self._name)
 
     @property
     def _number(self):
@@ -186,21 +197,27 @@ cdef class CollectionBase:
 
     cdef int _check(self, bint write=False) except -1:
         """Raise if the database is closed or, with `write`, read-only, or if the collection was
-        dropped.
+        dropped or renamed.
         """
         self._engine._check(write)
-        if collection_dropped(self.c):
+        if self._is_gone():
             wait_for_catalog(self._engine.root)
-            raise NotFoundError(f"collection {self.name!r} was dropped")
+            raise NotFoundError(f"collection {self.name!r} was "
+                                + ("dropped" if collection_dropped(self.c) else "renamed"))
         return 0
 
     @cython.final
     cdef inline int _check_nowait(self, bint write) except -1:
         """An inline `_check` for hot paths."""
         yield_gil()
-        if self._engine._limits or engine_usable(self.e) or collection_dropped(self.c):
+        if self._engine._limits or engine_usable(self.e) or self._is_gone():
             return self._check(write)
         return 0
+
+    @cython.final
+    cdef inline bint _may_be_renamed(self) noexcept:
+        """For calls of the core, which notices only a drop. If true, call `_check`."""
+        return collection_name(self.c) != self._name
 
     @cython.final
     cdef inline int _before_waiting(self) except -1:
@@ -221,7 +238,7 @@ cdef class CollectionBase:
         cdef vel_status status
         cdef int64_t start = calls_start(self.e.calls, CALL_GET)
         yield_gil()
-        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER):
+        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER) or self._may_be_renamed():
             self._check()
         status = engine_read(self.e, self.c, hash, bytes, id_size, buffer, sizeof(buffer), &size)
         if status == VEL_OK:
@@ -331,7 +348,7 @@ cdef class CollectionBase:
         except SchemaError:
             return False
         yield_gil()
-        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER):
+        if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER) or self._may_be_renamed():
             self._check()
         status = engine_has(self.e, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size)
         if status == VEL_OK:
@@ -557,6 +574,8 @@ cdef class CollectionBase:
         """Initialize a write for `id` and prefetch its hash table slot."""
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
+        if self._may_be_renamed():
+            self._check()
         write_begin(w, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size, kind, require)
         engine_prefetch_slot(self.e, self.c, w.hash)
         return 0

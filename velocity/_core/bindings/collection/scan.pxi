@@ -86,7 +86,7 @@ cdef class Scan:
     cdef bint _is_current(self, object item) except -1:
         """Return whether nothing has changed since the item was read."""
         cdef CollectionBase c = self.collection
-        if collection_changes(c.c) != self.changes or collection_dropped(c.c):
+        if collection_changes(c.c) != self.changes or c._is_gone():
             return False
         if c._engine._limits & HANDLE_CLOSED or engine_usable(c.e):
             return False

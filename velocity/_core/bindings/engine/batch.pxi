@@ -86,6 +86,8 @@ cdef class _Batch:
         cdef const char *bytes = NULL
         if c.e != self.engine.e:
             raise SchemaError(f"collection {c.name!r} belongs to another database")
+        if c._may_be_renamed():
+            c._check()
         if c._waiting is not None:
             self.is_inline = True
         if kind != WRITE_UNCHANGED:
@@ -267,7 +269,7 @@ cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t
 cdef int raise_mismatch(vel_write *w, int unmet) except -1:
     """Raise the exception for a write's unmet precondition."""
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL) if w.id_size else None
-    return raise_unmet(text_of(w.collection.name), id, unmet)
+    return raise_unmet(text_of(collection_name(w.collection)), id, unmet)
 
 
 cpdef int raise_unmet(str name, object id, int unmet) except -1:
@@ -290,7 +292,7 @@ cpdef int raise_unmet(str name, object id, int unmet) except -1:
 
 cdef int raise_invalid_document(vel_write *w, vel_error *error) except -1:
     """Raise SchemaError for a document that violates its collection's schema."""
-    name = text_of(w.collection.name)
+    name = text_of(collection_name(w.collection))
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL)
     undeclared, *declared = text_of(error.path).split("\n")  # see schema_fit
     hint = did_you_mean(undeclared, declared) if declared else ""

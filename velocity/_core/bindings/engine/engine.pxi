@@ -216,6 +216,25 @@ cdef class Engine:
             raise_status(self.e, status, &error)
         return status == VEL_OK
 
+    def rename_collection(self, name, new_name):
+        """Rename a collection. Return False if the new name exists."""
+        cdef vel_error error
+        cdef vel_status status
+        encoded = name_bytes(name, COLLECTION_NAME_MAX)
+        new_encoded = name_bytes(new_name, COLLECTION_NAME_MAX)
+        self.check_changeable()
+        cdef const char *bytes = encoded
+        cdef const char *new_bytes = new_encoded
+        cdef size_t size = len(encoded), new_size = len(new_encoded)
+        with nogil:
+            status = catalog_rename(self.e, bytes, size, new_bytes, new_size, &error)
+        count_catalog_change(self.root)
+        if status == VEL_NOT_FOUND:
+            raise NotFoundError(f"collection {name!r} does not exist")
+        if status < 0:
+            raise_status(self.e, status, &error)
+        return status == VEL_OK
+
     def drop_collection(self, name):
         """Drop a collection and its documents. Return False if it does not exist."""
         cdef vel_collection *c = NULL

@@ -84,7 +84,7 @@ cdef inline int document_encode(CollectionBase c, object id, object fields,
         fields = document_fields(<Document>fields)
     if body_try_encode(fields, c.c.names, out) < 0:
         default = c._engine.default if c._waiting is None else c._inline_default
-        return encode_foreign(c.c.names, c.c.name, default, id, fields, out)
+        return encode_foreign(c.c.names, c._name, default, id, fields, out)
     return 0
 
 

@@ -195,7 +195,7 @@ cdef class TransactionBase:
         if not isinstance(handle, CollectionBase):
             return None
         cdef CollectionBase c = <CollectionBase>handle
-        if c._engine._limits or engine_usable(c.e) or collection_dropped(c.c):
+        if c._engine._limits or engine_usable(c.e) or c._is_gone():
             return None
         return c
 
@@ -317,7 +317,7 @@ cdef class TransactionBase:
         buffer_borrow(&batch.writes, <uint8_t *>writes, sizeof(writes))
         buffer_borrow(&batch.bodies, bodies, sizeof(bodies))
         while step is not None:
-            if collection_dropped(step.collection.c):
+            if step.collection._is_gone():
                 return False
             if step.kind is None:
                 w = batch.add(step.collection, step.id, WRITE_CHECK, REQUIRE_NONE, None, None)

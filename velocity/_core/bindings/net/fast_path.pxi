@@ -17,7 +17,9 @@ cdef extern from "serve/fast_path.h" nogil:
         const uint8_t *rest
         const uint8_t *end
     vel_status fast_path_write_head(vel_buffer *out, uint32_t collection, const vel_names *names,
-                                    uint32_t known, uint32_t count, uint8_t flags)
+                                    uint32_t known, uint32_t count, uint8_t flags,
+                                    uint32_t name_tag)
+    uint32_t fast_path_name_tag(const char *name)
     vel_status fast_path_write_id(vel_buffer *out, const uint8_t *id, size_t id_size)
     vel_status fast_path_write_operation(vel_buffer *out, const vel_write *w)
     vel_status fast_path_read_reply(const uint8_t *data, size_t size, fast_path_reply *out)
@@ -99,9 +101,12 @@ cdef class RemoteNames:
     cdef readonly uint32_t number
     cdef public object default
     cdef bint _edits  # the server accepts edit programs
+    cdef uint32_t _name_tag  # 0 unless the server accepts one
     cdef _SharedNames _names
 
-    def __init__(self, str name not None, uint32_t number, default=None, bint edits=False):
+    def __init__(self, str name not None, uint32_t number, default=None, bint edits=False,
+                 bint renames=False):
+        self._name_tag = fast_path_name_tag(name.encode()) if renames else 0
         self.name, self.number, self.default, self._edits = name, number, default, edits
         self._names = _SharedNames.__new__(_SharedNames)
 
@@ -250,7 +255,8 @@ cdef class FastPathCall:
             if self.kind == FRAME_APPLY:
                 names = self._names.names
             if (fast_path_write_head(&out, self._of.number, names, known, count,
-                                     FAST_PATH_WANT_CURRENT if self._verb == VERB_SWAP else 0)
+                                     FAST_PATH_WANT_CURRENT if self._verb == VERB_SWAP else 0,
+                                     self._of._name_tag)
                     or buffer_reserve(&out, items.size)):
                 raise MemoryError()
             if names != NULL:
@@ -341,7 +347,7 @@ cdef class FastPathCall:
         if fast_path_read_reply(payload, size, &a):
             raise_unreadable()
         if a.result == FAST_PATH_UNMET and a.unmet == UNMET_DROPPED:
-            raise NotFoundError(f"collection {self._of.name!r} was dropped")
+            raise NotFoundError(f"collection {self._of.name!r} was dropped or renamed")
         names = self._of._learn(self._names, 0 if a.result == FAST_PATH_RETRY else self._confirmed,
                                 &a)
         if a.result == FAST_PATH_RETRY:

@@ -51,6 +51,7 @@ cdef extern from "serve/statements.h" nogil:
     cdef struct vel_statement:
         void *owner
         vel_collection *collection
+        const char *name
         const uint8_t *key
         uint32_t key_size, plan_count
         const cached_plan *plans
@@ -125,6 +126,7 @@ cdef class _Statement:
         if self.plans == NULL:
             raise MemoryError()
         self.s.owner, self.s.collection, self.s.plans = <void *>self, collection.c, self.plans
+        self.s.name = collection._name
         self.s.key, self.s.key_size = key, <uint32_t>len(key)
         for shape in shapes:
             if not self._copy(shape, filter, &self.plans[self.s.plan_count]):

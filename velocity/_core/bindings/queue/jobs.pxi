@@ -66,7 +66,8 @@ def queue_call(CollectionBase c not None, bytes payload not None):
     cdef vel_status status
     cdef c_bool applied
     cdef vel_queue q
-    if (c._engine._limits or not queue_request_read(payload, <size_t>len(payload), &request)
+    if (c._engine._limits or c._is_gone()
+            or not queue_request_read(payload, <size_t>len(payload), &request)
             or engine_enter(c.e)):
         return None
     error.path[0] = error.what[0] = 0

@@ -117,9 +117,9 @@ cdef class BatchApplier:
             clock_set_fixed(0)
 
     cdef CollectionBase _find(self, name, number):
-        """Return the collection, or None if it is not open or was dropped."""
+        """Return the collection, or None if it is not open, or was dropped or renamed."""
         cdef CollectionBase found = self.handles.get(name)
-        if found is None or found.c.id != number or collection_dropped(found.c):
+        if found is None or found.c.id != number or found._is_gone():
             return None
         return found
 

@@ -160,7 +160,7 @@ class StorageBackend(Storage, Backend):
         self.check_open()
         entry = self.catalog_entry(collection.name)
         if entry is None or entry.number != collection._number:
-            raise NotFoundError(f"collection {collection.name!r} was dropped")
+            raise NotFoundError(f"collection {collection.name!r} was dropped or renamed")
         return entry
 
     def invalidate_scans(self) -> None:
@@ -244,11 +244,37 @@ class StorageBackend(Storage, Backend):
         finally:
             self.invalidate_scans()
 
-    def _named(self, name: str) -> CatalogEntry:
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        """Rename a collection.
+
+        Args:
+            name: The collection's name.
+            new_name: Its new name.
+
+        Returns:
+            `False` if a collection named `new_name` exists, otherwise `True`.
+
+        Raises:
+            NotFoundError: The collection does not exist.
+        """
+        try:
+            while True:
+                entry = self._named(name)
+                if self._entry_if_any(new_name) is not None:
+                    return False
+                if self.rename_entry(entry, new_name):
+                    return True
+        finally:
+            self.invalidate_scans()
+
+    def _entry_if_any(self, name: str) -> CatalogEntry | None:
         self.check_open()
         with self._stages.stage() as stage:
             stage.collection(name)  # validates the name
-        entry = self.catalog_entry(name)
+        return self.catalog_entry(name)
+
+    def _named(self, name: str) -> CatalogEntry:
+        entry = self._entry_if_any(name)
         if entry is None:
             raise NotFoundError(
                 f"collection {name!r} does not exist. Create it with create_collection({name!r})"

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from velocity._core.errors import CorruptionError
+from velocity.py.api.backend import unsupported
 from velocity.py.embedded.metadata import pack, unpack
 from velocity.py.runtime.threads import released_on_fork
 
@@ -256,6 +257,18 @@ class Storage(ABC):
         """Release the storage's resources. May be called more than once."""
 
     # --- optional ---
+
+    def rename_entry(self, entry: CatalogEntry, name: str) -> bool:
+        """Rename a collection atomically. By default, raise `ConfigError`.
+
+        Args:
+            entry: The collection, which must still have this name and number.
+            name: Its new name, which no collection may have.
+
+        Returns:
+            `False` if one of these conditions does not hold, otherwise `True`.
+        """
+        raise unsupported("rename_collection")
 
     def catalog_entry(self, name: str) -> CatalogEntry | None:
         """Return a collection's entry, or `None` if it does not exist.

@@ -80,13 +80,14 @@ class RequestBatcher:
     def _find(self, name: str, number: int) -> DirectCollection | None:
         """Return the replica's handle, or None if the collection is not written through the log.
 
-        Raises NotFoundError if it was dropped.
+        Raises NotFoundError if it was dropped or renamed.
         """
         replica, collection = self._node.replica, self._handles.get(name)
         if (
             collection is None
             or collection._engine is not replica.engine
             or collection._number != number
+            or collection._stale
         ):
             if not self._is_replicated(name):
                 return None

@@ -7,7 +7,7 @@ import shutil
 from typing import Any
 
 from velocity._core.engine import CollectionBase, Engine, make_directory, skip_collection_numbers
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import ConsistencyError, NotFoundError
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.backends.direct import DirectCollection
@@ -47,6 +47,14 @@ class ReplicaBackend(EmbeddedBackend):
         # An eventual collection has only a placeholder here.
         elsewhere = name == REPLICA_META or found.consistency is Consistency.EVENTUAL
         return super().sibling(name) if elsewhere else found
+
+    def rename_collection(self, name: str, new_name: str) -> bool:
+        if self.collection(name).consistency is Consistency.EVENTUAL:
+            raise ConsistencyError(
+                f"eventual collection {name!r} cannot be renamed, because nodes may hold writes to "
+                "it that they have not sent yet. Copy its documents to a new collection"
+            )
+        return super().rename_collection(name, new_name)
 
     def change_reader(
         self,

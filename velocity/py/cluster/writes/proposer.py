@@ -104,16 +104,20 @@ class Proposer:
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
-    def propose_records(self, collection: Collection, documents: Any) -> None:
-        """Implement `Backend.load`, in as many entries as the size of the documents requires."""
+    def require_upgrade(self, purpose: str) -> None:
+        """Raise ConfigError unless the cluster reaches protocol version 2 soon."""
         deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
         while not self.is_upgraded and steady_clock() < deadline:
             time.sleep(UPGRADE_POLL)
         if not self.is_upgraded:
             raise ConfigError(
-                "all nodes must run VelocityDB 0.2.0 or later to store documents with their "
-                "versions and times. Finish the upgrade of the cluster, or start its missing nodes"
+                f"all nodes must run VelocityDB 0.2.0 or later to {purpose}. Finish the upgrade of "
+                "the cluster, or start its missing nodes"
             )
+
+    def propose_records(self, collection: Collection, documents: Any) -> None:
+        """Implement `Backend.load`, in as many entries as the size of the documents requires."""
+        self.require_upgrade("store documents with their versions and times")
         data = encoded({"documents": documents})
         admit(self.node, len(data))
         message = _call(RECORDS, named(collection), *self._propose_parts(data, None))

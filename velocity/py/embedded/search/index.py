@@ -313,7 +313,7 @@ def _index_of(collection: QueryBase) -> SearchIndex:
     engine: Any = collection._engine.root  # all handles share one index
     with engine.searches_lock:
         index: SearchIndex | None = engine.searches.get(collection._number)
-        if index is None or index.fields != declared:
+        if index is None or index.fields != declared or index._collection._stale:
             if index is not None:
                 index.close()
             own = QueryBase(engine, collection.name)
