@@ -142,6 +142,23 @@ def test_id_is_also_stored_if_the_schema_or_an_index_needs_it(db):
     assert [each["id"] for each in db["jobs"].scan()] == ids
 
 
+def test_id_field_in_a_join_and_in_columns(db):
+    jobs = db.create_collection("c", type=Named, **NAMES)
+    jobs.add(Named("a"))
+    db.create_collection("notes")["n"] = {"job": "a"}
+    join = {"from": "notes", "localField": "id", "foreignField": "job", "as": "notes"}
+    assert jobs.aggregate([{"$lookup": join}])[0]["notes"] == [{"_id": "n", "job": "a"}]
+    pytest.importorskip("pyarrow")
+    assert jobs.to_arrow(["id", "state"]).to_pylist() == [{"_id": "a", "state": "open"}]
+
+
+def test_version_alias_of_another_type_is_an_ordinary_field(db):
+    model = pydantic.create_model("M", version=(str, pydantic.Field(alias="_version")))
+    things = db.create_collection("c", type=model)
+    things["a"] = model(_version="1.2")
+    assert things.find_one({"version": "1.2"}).version == "1.2"
+
+
 def test_invalid_arguments_create_no_collection(db):
     with pytest.raises(SchemaError, match="id_field must be a field of Named.*Did you mean 'id'"):
         db.create_collection("c", type=Named, id_field="idd")

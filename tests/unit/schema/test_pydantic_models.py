@@ -72,6 +72,7 @@ HASHABLE = [
     (pydantic.HttpUrl, pydantic.HttpUrl("https://example.com/")),
     (float | Decimal, Decimal("0.1")),
     (int | timedelta, timedelta(seconds=3)),
+    (str | UUID, UUID(int=5)),
     (datetime | date, date(2024, 1, 1)),
 ]
 LEAVES = [
@@ -89,11 +90,11 @@ CONFIGS = [
     {"alias_generator": str.upper},
     {"alias_generator": str.upper, "serialize_by_alias": True},
     {"ser_json_timedelta": "float"},
-    {"ser_json_bytes": "base64", "val_json_bytes": "base64"},
 ]
+BASE64 = {"ser_json_bytes": "base64", "val_json_bytes": "base64"}
 
 
-def random_field(rng, depth):
+def random_field(rng, depth, shared):
     """Return a type and a valid input for it."""
     shape = rng.randrange(12 if depth else 1)
     if shape < 4:
@@ -102,9 +103,9 @@ def random_field(rng, depth):
         (kind, value), make = rng.choice(HASHABLE), rng.choice([set, frozenset])
         return make[kind], make([value])
     if shape == 5:
-        instance = random_instance(rng, depth - 1)
+        instance = random_instance(rng, depth - 1, shared)
         return type(instance), instance
-    kind, value = random_field(rng, depth - 1)
+    kind, value = random_field(rng, depth - 1, shared)
     key_kind, key = rng.choice(KEYS)
     if shape == 6:
         return pydantic.RootModel[kind], pydantic.RootModel[kind](value)
@@ -117,12 +118,13 @@ def random_field(rng, depth):
     ][shape - 7]
 
 
-def random_instance(rng, depth):
-    fields = {f"f{n}": random_field(rng, depth) for n in range(rng.randint(1, 3))}
+def random_instance(rng, depth, shared):
+    """`shared` is part of the configuration of all its models."""
+    fields = {f"f{n}": random_field(rng, depth, shared) for n in range(rng.randint(1, 3))}
     config = {name: each for part in rng.sample(CONFIGS, 2) for name, each in part.items()}
     namespace = {
         "__annotations__": {name: kind for name, (kind, _) in fields.items()},
-        "model_config": config,
+        "model_config": config | shared,
     }
     if rng.random() < 0.3:
         namespace["wait"] = pydantic.computed_field(
@@ -157,16 +159,15 @@ def round_trip(db, instance):
 
 @pytest.mark.parametrize("seed", range(4))
 def test_generated_models(db, seed):
-    rng = random.Random(seed)
-    instances = list(filter(survives_json, (random_instance(rng, 2) for _ in range(60))))
+    rng, shared = random.Random(seed), BASE64 if seed == 3 else {}
+    instances = list(filter(survives_json, (random_instance(rng, 2, shared) for _ in range(60))))
     assert len(instances) > 30
     for instance in instances:
         stored = round_trip(db, instance)
         handle = db.collection("c", type=type(instance))
         for name in type(instance).model_fields:  # an update stores the same
             key = name if name in stored else name.upper()
-            if not isinstance(value := getattr(instance, name), (list, dict, set, frozenset)):
-                handle.update("a", {key: value})
+            handle.update("a", {key: getattr(instance, name)})
         assert handle["a"] == instance
 
 
@@ -190,6 +191,15 @@ def test_values_keep_their_stored_form(db):
         "color": "red",
         "path": "a",
     }
+
+
+def test_nested_models_with_different_encodings_of_bytes(db):
+    inner = pydantic.create_model(
+        "Inner", __config__={"strict": True}, data=(bytes, ...), key=(UUID, ...)
+    )
+    outer = pydantic.create_model("Outer", __config__=BASE64, inner=(inner, ...))
+    stored = round_trip(db, outer(inner=inner(data=b"ab", key=UUID(int=5))))
+    assert stored["inner"]["data"] == b"ab"
 
 
 def test_validator_that_requires_the_json_form(db):
@@ -248,6 +258,20 @@ def test_models_and_dataclasses_nest(db):
         "links": [{"url": "https://example.com/"}],
         "wait": {"span": "P1D"},
     }
+
+
+def test_schema_of_a_model_with_json_types(db):
+    class Page(BaseModel):
+        url: pydantic.HttpUrl
+        path: pathlib.Path | None = None
+        wait: timedelta = timedelta(1)
+
+    pages = db.create_collection("pages", velocity.Schema.from_model(Page), type=Page)
+    pages.untyped["a"] = {"url": "https://example.com/"}
+    pages["b"] = pages["a"]
+    assert pages.untyped["a"]["wait"] == pages.untyped["b"]["wait"] == "P1D"
+    with pytest.raises(velocity.SchemaError):
+        pages.update("a", {"url": 5})
 
 
 def test_secret_is_never_stored_as_its_mask(db):

@@ -34,6 +34,9 @@ class Order(pydantic.BaseModel):
     stamp: Stamp = AT
     stamps: list[Stamp] = []
     paths: dict[int, Path] = {}
+    serial: Annotated[int, pydantic.PlainSerializer(str)] = 0
+    numbers: pydantic.Json[list[int]] = []
+    local: pydantic.NaiveDatetime | None = None
     prices: list[Decimal] = []
     lines: list[Line] = []
 
@@ -82,6 +85,7 @@ def test_pull_and_upsert_with_a_decimal(orders):
 REJECTED = [
     ("find", {"total": {"$gt": ONE}}),
     ("find", {"total": {"$gt": 1}}),
+    ("find", {"serial": {"$gt": 9}}),
     ("find", {"undeclared": {"$gt": ONE}}),
     ("count", {"$or": [{"wait": {"$not": {"$lt": timedelta(1)}}}]}),
     ("count", {"host": {"$gte": IPv4Address("9.0.0.0")}}),
@@ -136,6 +140,19 @@ def test_values_that_are_stored_in_order_can_be_compared(orders):
         assert orders.find(sort=path).ids == ["9", "10"]
     converted = [{"$set": {"total": {"$toDouble": "$total"}}}, {"$sort": {"total": 1}}]
     assert [each["total"] for each in orders.aggregate(converted)] == [9.0, 10.0]
+
+
+def test_serializers_apply_to_primitives(orders):
+    orders["a"] = Order(serial=2**70)
+    orders.update_where({"serial": 2**70}, {"serial": 5, "numbers": [1]})
+    assert (orders.untyped["a"]["serial"], orders["a"].numbers) == ("5", [1])
+
+
+def test_range_of_naive_datetimes_requires_a_naive_field(orders):
+    orders.put_many({str(n): Order(local=datetime(2024, n, 1)) for n in (9, 10)})
+    assert orders.find({"local": {"$gt": datetime(2024, 9, 1)}}).ids == ["10"]
+    with pytest.raises(QueryError, match="requires a datetime with a time zone"):
+        orders.find({"stamp": {"$gt": datetime(2024, 9, 1)}})
 
 
 def test_updates_use_the_serializers_of_their_fields(orders):

@@ -51,6 +51,9 @@ class Binding(Generic[T]):
         self._may_be_scalar = is_pydantic(model) and codec_of(model).may_be_scalar
         self.id = _special(model, "id_field", id_field, "_id")
         self.version = _special(model, "version_field", version_field, "_version")
+        if self.version and self.version.implicit:
+            if self.root.at(self.version.stored).classes != [int]:
+                self.version = None  # the application's own data
         if self.id and self.version and self.id.attribute == self.version.attribute:
             raise SchemaError(f"id_field and version_field must differ, got {self.id.attribute!r}")
         self.specials = [each for each in (self.id, self.version) if each is not None]

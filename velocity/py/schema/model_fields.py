@@ -13,6 +13,7 @@ from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.definition import FieldType
+from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
@@ -30,6 +31,12 @@ _TYPES: tuple[tuple[Any, FieldType], ...] = (
     ((list, tuple, set, frozenset, collections.abc.Sequence), FieldType.ARRAY),
     ((dict, collections.abc.Mapping), FieldType.OBJECT),
 )
+_JSON_TYPES = {
+    "string": FieldType.STRING,
+    "integer": FieldType.INT,
+    "number": FieldType.FLOAT,
+    "array": FieldType.ARRAY,
+}
 
 
 class _Declared(NamedTuple):
@@ -53,9 +60,16 @@ def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
     for field in declared:
         settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
         optional = False
-        if "type" not in settings:
-            settings["type"], optional = _type_of(field.name, field.hint)
         default = _default_of(field)
+        if "type" not in settings:
+            try:
+                settings["type"], optional = _type_of(field.name, field.hint)
+            except SchemaError:
+                if dataclasses.is_dataclass(model) or not is_pydantic(model):
+                    raise
+                settings["type"], optional = _json_type_of(model, field)
+                if default is not None:
+                    default = codec_of(model).dump_field(field.name, default, None)
         if "required" not in settings:
             has_default = default is not None or field.default is None
             settings["required"] = not optional and not has_default
@@ -177,6 +191,23 @@ def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
         if hasattr(plain, "model_fields"):
             return FieldType.OBJECT, False
     raise _unknown(name, hint)
+
+
+def _json_type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:
+    """Like _type_of, for a pydantic field that is stored as in JSON mode."""
+    try:
+        schema = model.model_json_schema(mode="serialization", by_alias=False)
+    except (TypeError, RuntimeError):  # pydantic cannot describe one of the fields
+        raise _unknown(field.name, field.hint) from None
+    if "$ref" in schema:  # a recursive model
+        schema = schema["$defs"][schema["$ref"].rpartition("/")[2]]
+    described = schema.get("properties", {}).get(field.name, {})
+    names = [each.get("type") for each in described.get("anyOf", [described])]
+    has_native = any(each in (bytes, datetime) for each in get_args(field.hint))
+    if has_native or not set(names) <= {*_JSON_TYPES, "null"}:
+        raise _unknown(field.name, field.hint)
+    kinds = {_JSON_TYPES[name] for name in names if name != "null"}
+    return _one_of(field.name, field.hint, kinds), "null" in names
 
 
 def _one_of(name: str, hint: Any, kinds: set[FieldType]) -> FieldType:

@@ -18,13 +18,15 @@ from typing import Any, get_args, get_origin
 from velocity._core.foreign import Default
 from velocity.py.schema.model_fields import hints_of
 from velocity.py.schema.models import UNIONS, WRAPPERS, value_reader
-from velocity.py.schema.stored import PRIMITIVES, codec_of, is_pydantic, stored
+from velocity.py.schema.stored import codec_of, is_pydantic, is_stored_form, stored
 
 Encode = Callable[[Any], Any]
 
 LISTS = (list, tuple, set, frozenset, collections.deque)
-# Ascending values of types whose usual text form does not ascend.
+# Ascending values of types whose usual strings do not ascend.
 _SAMPLES: dict[Any, tuple[Any, ...]] = {
+    int: (9, 10),
+    float: (9.0, 10.0),
     Decimal: (Decimal(9), Decimal(10)),
     Fraction: (Fraction(9), Fraction(10)),
     timedelta: (timedelta(seconds=9), timedelta(seconds=10)),
@@ -47,6 +49,7 @@ class Place:
         self._hints = [each for hint in hints for each in _alternatives(hint)]
         self._default, self._encode = default, encode
         self._fields: dict[str, Place] = {}
+        self._misordered: dict[type, bool] = {}
 
     def at(self, path: str) -> Place:
         """Return the place of a dotted path below this one."""
@@ -56,14 +59,23 @@ class Place:
         return place
 
     def encode(self, value: Any) -> Any:
-        """Return the stored form of a value, or of a list's element. Primitives are unchanged."""
-        if type(value) in PRIMITIVES:
-            return value
-        if self.element is not self and not isinstance(value, LISTS):
+        """Return the stored form of a value, or of a list's element.
+
+        A value of another type than the declared one is taken to be in that form, if it can be.
+        """
+        if value is None:
+            return None
+        is_declared = type(value) in self._own_classes
+        if self.element is not self and not is_declared and not isinstance(value, LISTS):
             return self.element.encode(value)
-        if self._encode is None or _is_stored_form(value):
-            return stored(value, self._default, self._encode is not None)
-        return self._encode(value)
+        if self._encode is None:
+            return stored(value, self._default)
+        return self._encode(value) if is_declared or not is_stored_form(value) else value
+
+    @cached_property
+    def _own_classes(self) -> set[Any]:
+        classes = set(map(_class_of, self._hints + self._unwrapped._hints))
+        return classes | {int} if float in classes else classes
 
     def decode(self, value: Any) -> Any:
         """Convert a stored value to the type of this place, or return it if it has another."""
@@ -96,6 +108,11 @@ class Place:
 
     def misorders(self, kind: type) -> bool:
         """Whether values of a class are stored here as strings that sort in another order."""
+        if kind not in self._misordered:
+            self._misordered[kind] = self._probe(kind)
+        return self._misordered[kind]
+
+    def _probe(self, kind: type) -> bool:
         is_address = kind.__module__ == "ipaddress" or kind.__name__.startswith("IPvAny")
         samples = _SAMPLES.get(IPv4Address if is_address else kind)
         if samples is None:
@@ -236,10 +253,3 @@ def _is_list(hint: Any) -> bool:
 
 def _is_dict(hint: Any) -> bool:
     return len(get_args(hint)) == 2 and issubclass(_class_of(hint) or object, Mapping)
-
-
-def _is_stored_form(value: Any) -> bool:
-    """Whether a value consists only of lists, objects and primitives."""
-    if type(value) is dict:
-        return all(type(name) is str and _is_stored_form(each) for name, each in value.items())
-    return all(map(_is_stored_form, value)) if type(value) is list else type(value) in PRIMITIVES

@@ -41,6 +41,13 @@ def stored(value: Any, default: Default | None, in_pydantic: bool = False) -> An
     return _merged(value, _INFER if in_pydantic else _FOREIGN, default)
 
 
+def is_stored_form(value: Any) -> bool:
+    """Whether a value consists only of lists, objects and primitives."""
+    if type(value) is dict:
+        return all(type(name) is str and is_stored_form(each) for name, each in value.items())
+    return all(map(is_stored_form, value)) if type(value) is list else type(value) in PRIMITIVES
+
+
 def _merged(value: Any, json: Any, default: Default | None) -> Any:
     """Return the stored form of a value, given its JSON form."""
     if type(value) in PRIMITIVES or type(value) is bytes:
@@ -131,13 +138,15 @@ class PydanticCodec:
         )
         self.is_root = issubclass(model, pydantic.RootModel)
         self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
-        self._bytes_mode = config.get("val_json_bytes", "utf8")
 
         nodes = list(_nodes(self._adapter.core_schema, set()))
         kinds = {node["type"] for node in nodes}
         # Only then can both modes of validation succeed, with different results.
         self._is_ambiguous = bool(kinds & {"union", "with-info"})
         self._round_trip = "json" in kinds or any(map(_rejects_its_computed_fields, nodes))
+        configs = [config, *(node["config"] for node in nodes if node.get("config"))]
+        self._bytes_modes = {each.get("val_json_bytes", "utf8") for each in configs}
+        self._has_serializers = "json" in kinds or any("serialization" in node for node in nodes)
         self._validation: dict[str, Any] = {}
         if tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11):
             self._validation["by_name"] = True
@@ -168,9 +177,9 @@ class PydanticCodec:
                 raise min(error, other, key=_error_count) from None
         if self._is_ambiguous:
             with suppress(TypeError, ValueError):
-                other_instance = self._from_json(given)
-                if self._stores(other_instance, value) and not self._stores(instance, value):
-                    return other_instance
+                from_json = self._from_json(given)
+                if from_json != instance and self._is_better(from_json, instance, value):
+                    return from_json
         return instance
 
     def dump(self, instance: Any, default: Default | None) -> Any:
@@ -190,6 +199,8 @@ class PydanticCodec:
 
     def dump_field(self, name: str, value: Any, default: Default | None) -> Any:
         """Return the stored form of a value of one field, using that field's serializer."""
+        if not self._has_serializers and is_stored_form(value):
+            return value
         instance = object.__new__(self._model)
         state = {"extra": None, "private": None, "fields_set": {name}}
         for attribute, initial in {} if self._is_dataclass else state.items():
@@ -216,7 +227,7 @@ class PydanticCodec:
         else:
             python = instance.model_dump()
         if type(python) is dict and PRIMITIVES.issuperset(map(type, python.values())):
-            if not self.may_be_scalar:
+            if not self.may_be_scalar:  # which may have keys that are not strings
                 return python
         json = self._dump(instance, mode="json", round_trip=self._round_trip, warnings=False)
         return _merged(python, json, default)
@@ -231,11 +242,17 @@ class PydanticCodec:
     def _from_json(self, value: Any) -> Any:
         from pydantic_core import to_json
 
-        text = to_json(value, bytes_mode=self._bytes_mode)
+        try:
+            [text] = {to_json(value, bytes_mode=mode) for mode in self._bytes_modes}
+        except ValueError:  # it has bytes that are not UTF-8, or whose encoding is ambiguous
+            return self._adapter.validate_python(value, strict=False, **self._validation)
         return self._adapter.validate_json(text, **self._validation)
 
-    def _stores(self, instance: Any, value: Any) -> bool:
-        return bool(self._usual_form(instance, None) == value)
+    def _is_better(self, from_json: Any, from_python: Any, value: Any) -> bool:
+        """Whether to prefer the result of JSON mode. It may have made a string of a datetime."""
+        if self._usual_form(from_json, None) == value:
+            return True
+        return is_stored_form(value) and self._usual_form(from_python, None) != value
 
     def _restores(self, value: Any, instance: Any) -> bool:
         try:

@@ -525,6 +525,10 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     # --- columns ---
 
+    def _table(self, fields: Iterable[str] | None, filter: Filter) -> tuple[Any, Any]:
+        paths = [*map(self._path, fields)] if isinstance(fields, (list, tuple)) else fields
+        return paths, self._filter(filter)
+
     def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:
         """Return the stored values of a field as a NumPy array. See `Collection.column`."""
         return self._call("column", _same, self._path(path), self._filter(filter), timeout=timeout)
@@ -533,13 +537,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
     ) -> Any:
         """Return stored values as a `pyarrow.Table`. See `Collection.to_arrow`."""
-        return self._call("to_arrow", _same, fields, self._filter(filter), timeout=timeout)
+        return self._call("to_arrow", _same, *self._table(fields, filter), timeout=timeout)
 
     def to_pandas(
         self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
     ) -> Any:
         """Return stored values as a `pandas.DataFrame`. See `Collection.to_pandas`."""
-        return self._call("to_pandas", _same, fields, self._filter(filter), timeout=timeout)
+        return self._call("to_pandas", _same, *self._table(fields, filter), timeout=timeout)
 
     @forwarder
     def put_arrow(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
@@ -57,6 +58,7 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
     for operator, value in given.items():
         if operator in _ORDERED:
             require_order(operator, path, place, value)
+            _require_time_zone(operator, path, place, value)
             made[operator] = scope.plain(value) if operator == "$mod" else place.encode(value)
         elif operator == "$not":
             made[operator] = stored_condition(scope, path, place, value, literal)
@@ -100,6 +102,16 @@ def reject_decimals(operation: str, path: str, place: Place, value: Any) -> None
             f"{operation} is not supported on {path!r}, because Decimal values are stored as "
             "strings, in which 1.0 differs from 1.00. Use a filter on each Decimal field"
         )
+
+
+def _require_time_zone(operator: str, path: str, place: Place, value: Any) -> None:
+    """A naive datetime is stored as a string, and would silently match no aware one."""
+    if isinstance(value, datetime) and value.tzinfo is None:
+        if not any(kind.__name__ == "NaiveDatetime" for kind in place.classes):
+            raise QueryError(
+                f"{operator} on {path!r} requires a datetime with a time zone, unless the field's "
+                "type is pydantic.NaiveDatetime. Use datetime.now(timezone.utc) or set tzinfo"
+            )
 
 
 def _has_decimal(value: Any) -> bool:
@@ -146,9 +158,8 @@ def _spellings(path: str, place: Place, value: Any) -> list[Any] | None:
     if not isinstance(value, Decimal):
         if type(value) not in (int, float, str):
             reject_decimals("comparing a list or an object", path, place, value)
-        if Decimal not in place.classes or type(value) not in (int, float, str):
             return None
-        if type(value) is str and place.classes != [Decimal]:
+        if Decimal not in place.classes or (type(value) is str and len(place.classes) > 1):
             return None
         with suppress(ArithmeticError):
             number = Decimal(str(value))

@@ -34,8 +34,11 @@ def _argument(scope: Scope, stage: str, argument: Any) -> Any:
         return stored_filter(scope, argument)
     if stage == "$sortByCount":
         _check_key(scope, stage, argument)
-        return stored_expression(scope, argument)
-    if stage in _KEEPING or not isinstance(argument, Mapping):
+    if not isinstance(argument, Mapping):
+        return scope.plain(argument) if stage in _KEEPING else stored_expression(scope, argument)
+    if stage == "$lookup" and isinstance(path := argument.get("localField"), str):
+        argument = {**argument, "localField": scope.locate(path)[0]}
+    if stage in _KEEPING:
         return scope.plain(argument)
     if stage == "$sort":
         return _order(scope, argument)
