@@ -119,6 +119,13 @@ def test_comparison_as_text_is_rejected(orders, call):
     assert orders.untyped["a"].version == 1
 
 
+def test_filter_that_contains_itself_is_rejected(orders):
+    filter = {"$and": []}
+    filter["$and"].append(filter)
+    with pytest.raises(QueryError, match="nested too deeply"):
+        orders.find(filter)
+
+
 def test_array_filters_are_checked(orders):
     orders["a"] = Order(lines=[Line(price=Decimal("1.0")), Line(price=Decimal(2))])
     update = {"$set": {"lines.$[line].seconds": timedelta(seconds=5)}}

@@ -69,8 +69,11 @@ def _merged(value: Any, json: Any, default: Default | None) -> Any:
     if converted is not value or isinstance(value, (str, int, float, bytes)):
         return converted
     if default is not None:
-        with suppress(*(() if json is _FOREIGN else (TypeError,))):  # as json.dumps expects
+        try:
             converted = default(value)
+        except TypeError:  # the convention for a type that it does not convert
+            if json is _FOREIGN:
+                raise
     if converted is value and (default is None or json is not _FOREIGN):
         converted = written(value)
     if converted is not value:

@@ -13,13 +13,14 @@ from velocity._core.errors import QueryError
 from velocity._core.foreign import fields_of
 from velocity.py.api.typed import decimals
 from velocity.py.api.typed.expressions import stored_expression
-from velocity.py.api.typed.scope import Scope, require_order
+from velocity.py.api.typed.scope import Scope, limits_depth, require_order
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
 from velocity.py.schema.places import LISTS, Place
 
 _ORDERED = frozenset({"$gt", "$gte", "$lt", "$lte", "$mod"})
 
 
+@limits_depth
 def stored_filter(scope: Scope, filter: Any, literal: bool = False) -> Any:
     """Return a filter on stored values. Invalid parts stay, for the collection to report.
 

@@ -8,12 +8,13 @@ from typing import Any
 
 from velocity.py.api.typed.expressions import require_equality, source_of, stored_expression
 from velocity.py.api.typed.filters import stored_filter
-from velocity.py.api.typed.scope import Scope, require_order
+from velocity.py.api.typed.scope import Scope, limits_depth, require_order
 from velocity.py.language.id_field import ID
 
 _KEEPING = frozenset("$limit $skip $sample $unwind $unset $lookup $graphLookup $unionWith".split())
 
 
+@limits_depth
 def stored_pipeline(scope: Scope, pipeline: Any) -> Any:
     """Return a pipeline on stored values. Raises QueryError if its results would be wrong."""
     if not isinstance(pipeline, (list, tuple)):

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from functools import wraps
+from typing import Any, ParamSpec
 
 from velocity._core.errors import QueryError
 from velocity._core.foreign import Default, plain
@@ -12,6 +13,8 @@ from velocity.py.language.id_field import ID
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import Place
 from velocity.py.schema.text_types import written
+
+P = ParamSpec("P")
 
 
 class _IdPlace(Place):
@@ -68,6 +71,19 @@ class Scope:
     def plain(self, value: Any) -> Any:
         """Convert a value that belongs to no field."""
         return plain(value, self.default or written)
+
+
+def limits_depth(convert: Callable[P, Any]) -> Callable[P, Any]:
+    """Make a recursive conversion reject an argument that is too deep, or contains itself."""
+
+    @wraps(convert)
+    def call(*args: P.args, **kwargs: P.kwargs) -> Any:
+        try:
+            return convert(*args, **kwargs)
+        except RecursionError:
+            raise QueryError("the filter, update or pipeline is nested too deeply") from None
+
+    return call
 
 
 def require_order(operation: str, path: str, place: Place, operand: Any = None) -> None:

@@ -10,7 +10,7 @@ from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.typed.filters import element_condition, reject_decimals, stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline
-from velocity.py.api.typed.scope import Scope, require_order
+from velocity.py.api.typed.scope import Scope, limits_depth, require_order
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.places import LISTS, Place
 from velocity.py.schema.stored import stored
@@ -18,6 +18,7 @@ from velocity.py.schema.stored import stored
 _ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul"})
 
 
+@limits_depth
 def stored_update(scope: Scope, update: Any, id: str | None = None) -> Any:
     """Return an update of stored values. `id` is that of the document, if it is known."""
     if isinstance(update, (list, tuple)):
