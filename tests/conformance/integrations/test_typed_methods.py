@@ -125,6 +125,7 @@ def test_claim_keeps_or_sets_the_expiry(jobs):
 def test_methods(jobs):
     assert jobs.put_many({"a": Job(1), "b": Job(2)}) == 2 and jobs.insert(Job(3, id="c")) == 1
     assert jobs.setdefault("a", Job(9)) == Job(1, id="a") and jobs.get("x", 5) == 5
+    assert jobs.setdefault("a") == jobs["a"]
     assert jobs.update("d", {"n": 4}, upsert=True) == 1
     assert jobs.update_where({"id": {"$in": ["a", "b"]}}, {"state": "done"}) == 2
     assert jobs.aggregate([{"$sort": {"id": -1}}, {"$limit": 1}, {"$project": {"n": 1}}]) == [

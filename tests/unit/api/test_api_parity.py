@@ -70,6 +70,8 @@ def test_typed_collection_has_each_member(kind, typed):
         expected = parameters(getattr(kind, name))
         if name in ("add", "insert", "put", "replace"):
             expected[expected.index("fields")] = "value"
+        elif name in ("pop", "setdefault"):  # as in MutableMapping
+            expected[expected.index("id")] = "key"
         assert parameters(getattr(typed, name)) == expected, name
         assert not getattr(typed, name).__module__.startswith("collections"), name  # a mixin
 

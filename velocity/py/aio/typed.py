@@ -279,13 +279,13 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         return await self._runner.wait(lambda: list(self._sync.items()))
 
     @overload
-    async def pop(self, id: Id) -> T: ...
+    async def pop(self, key: Id) -> T: ...
     @overload
-    async def pop(self, id: Id, default: D) -> T | D: ...
+    async def pop(self, key: Id, default: D) -> T | D: ...
     @forwarder
-    async def pop(self, id: Id, default: Any = REQUIRED) -> Any:
+    async def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `TypedCollection.pop`."""
-        return await self._claim("pop", id, default)
+        return await self._claim("pop", key, default)
 
     def watch(
         self, filter: Filter = None, since: int | ChangeEvent | TypedChangeEvent[T] | None = None

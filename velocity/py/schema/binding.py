@@ -90,7 +90,7 @@ class Binding(Generic[T]):
 
     def new_id(self) -> str:
         """Generate an id that the id field can hold."""
-        if self.has_integer_ids:
+        if self.has_integer_ids and not (self.id and self.id.implicit):  # see _is_data
             raise SchemaError(
                 f"cannot generate an integer id for {self.model.__name__}. Set its id field"
             )

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import check_write
-from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.errors import NotFoundError, QueryError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.usage import forwarder
@@ -162,7 +162,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def drop_index(self, name: str) -> None:
         """Drop an index. See `Collection.drop_index`."""
-        return self._call("drop_index", _same, name)
+        return self._call("drop_index", _nothing, name)
 
     # --- several documents by id ---
 
@@ -267,16 +267,16 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return _Items(self)
 
     @overload
-    def pop(self, id: Id) -> T: ...
+    def pop(self, key: Id) -> T: ...
     @overload
-    def pop(self, id: Id, default: D) -> T | D: ...
+    def pop(self, key: Id, default: D) -> T | D: ...
     @forwarder
-    def pop(self, id: Id, default: Any = REQUIRED) -> Any:
+    def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
-        key = self._binding.key(id)
-        taken = self._atomic("pop", lambda of: take(of, lambda: of.get(key), self._convert))
+        id = self._binding.key(key)
+        taken = self._atomic("pop", lambda of: take(of, lambda: of.get(id), self._convert))
         if taken is None and default is REQUIRED:
-            raise self.untyped._not_found(key)
+            raise self.untyped._not_found(id)
         return default if taken is None else taken[1]
 
     @forwarder
@@ -292,14 +292,21 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return taken
 
     @forwarder
-    def setdefault(self, id: Id, default: T) -> T:
+    def setdefault(self, key: Id, default: T | None = None) -> T:
         """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
-        return self._call("setdefault", self._convert, *self._pair(id, default))
+        if default is None:
+            return self._call("get", self._existing, self._binding.key(key))
+        return self._call("setdefault", self._convert, *self._pair(key, default))
+
+    def _existing(self, document: Document | None) -> T:
+        if document is None:
+            raise SchemaError(f"setdefault requires a {self.type.__name__} to insert, got None")
+        return self._convert(document)
 
     @forwarder
     def clear(self, *, timeout: Timeout = None) -> None:
         """Delete all documents, valid or not. See `Collection.clear`."""
-        return self._call("clear", _same, timeout=timeout)
+        return self._call("clear", _nothing, timeout=timeout)
 
     # --- queries ---
 
@@ -554,6 +561,10 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         return self.untyped.__arrow_c_stream__(requested_schema)
+
+
+def _nothing(result: None) -> None:
+    return result
 
 
 def _same(result: R) -> R:
