@@ -145,6 +145,15 @@ def test_no_data_row_is_dropped(what, load):
     assert (outcome.code, len(outcome.rows)) == (0, ALL_DATA[what].count("\n") - 1)
 
 
+def test_skip_removes_a_header_that_the_option_replaces(load):
+    assert load("a,b\nx,y\n", "--header a,b --skip 1").rows == [{"a": "x", "b": "y"}]
+
+
+def test_stray_quotes_that_are_far_apart(load):
+    content = 'k\tv\n1\t"a\n2\n' + f"3\t{'x' * 100}\n" * 3000 + '4\tb"\n'
+    assert "line 2: a quoted cell spans lines" in load(content).messages
+
+
 def test_a_wide_row_is_not_the_header(load):
     outcome = load("name,note\nAnn,fine\nBob,tea, coffee, juice\nJo,ok\n")
     assert outcome.code == 2 and "line 3: the row has 4 cells" in outcome.messages
@@ -174,6 +183,7 @@ def test_doubtful_rows_are_reported(load):
     assert "line 2: a quoted cell spans lines" in load('a,b\n1,"x\n2,y"\n').messages
     assert "line 4 resembles a row of totals" in load(ALL_DATA["a row named total"]).messages
     assert "line 3: the row repeats the header in another" in load("a,b\n1,2\nb,a\n3,4\n").messages
+    assert "the file is empty" in load("").messages
     assert "apostrophe" in load("a,b\n'=1,2\n").messages
 
 

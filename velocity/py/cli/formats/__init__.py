@@ -75,7 +75,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
         raise InputError(f"the {format} file is empty")
     if format == "json" and not options.format and _implies_table(start, options):
         format = "csv"
-    lines = unused_options(format, options)
+    lines = unused_options(format, options) if start else ["the file is empty"]
     if format in ("csv", "tsv"):
         if content is not file:
             content = buffered(bounded_lines(chunks_of(content)))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import io
+from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -125,7 +127,8 @@ class Body:
             )
         if self._options.guess and len(cells) >= width:
             # Only a byte-order mark distinguishes an appended export from a document.
-            is_certain = (self._guess and width > 1) or cells[0].startswith("\ufeff")
+            is_marked = cells[0].startswith("\ufeff")
+            is_certain = is_marked or (self._guess and self._header.may_be_repeated())
             try:
                 if self._header.is_repeated_by(cells):
                     (self._repeated if is_certain else self._kept).add(line)
@@ -142,9 +145,13 @@ class Body:
         separator = self._dialect.separator
         if not self._guess or self._options.quote is not None or self._width < 2:
             return
-        if any(each.count(separator) != self._width - 1 for each in lines if each != "\n"):
-            return
-        if any('""' in each for each in lines):  # only a program that quotes cells writes that
+        text = "".join(lines)
+        fits = Counter(
+            each.count(separator) == self._width - 1 for each in io.StringIO(text) if each != "\n"
+        )
+        if (
+            fits[True] <= fits[False] or '""' in text
+        ):  # only a program that quotes writes the latter
             return
         if separator not in ",;":  # tabs are rare within cells, and TSV is often not quoted
             raise InputError(

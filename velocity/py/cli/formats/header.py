@@ -18,6 +18,7 @@ from velocity.py.cli.formats.options import ReadOptions
 
 SAMPLE_ROWS = 100  # rows that are searched for the header
 
+_WORDS_MAX = 100  # of a name, whose white space is normalized
 _NUMBER = re.compile(r"[-+]?\d[\d.,]*|\d+[./-]\d+[./-]\d+(?:[T ]\d\d?:\d\d.*)?", re.ASCII)
 _YEAR = re.compile(r"(?:19|20)\d\d", re.ASCII)
 _DIGITS = re.compile(r"\d+")
@@ -54,6 +55,13 @@ class Header(NamedTuple):
             if document[name] is None:
                 del document[name]
         return document
+
+    def may_be_repeated(self) -> bool:
+        """Return whether a row that equals the header is unlikely to be data.
+
+        With --header alone it must count as a document, since --skip 1 may be meant to remove it.
+        """
+        return self.last_line > 0 and len(self.names) > 1
 
     def is_repeated_by(self, cells: Sequence[str]) -> bool:
         """Return whether a row is the header of an appended file.
@@ -104,7 +112,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
 
 def _names(cells: Sequence[str]) -> list[str]:
     """Normalize the white space of the cells, and remove the empty ones at the end."""
-    names = [" ".join(cell.split()) for cell in cells]
+    names = [" ".join(cell.split(None, _WORDS_MAX)).rstrip() for cell in cells]
     while names and not names[-1]:
         names.pop()
     return names
@@ -150,14 +158,14 @@ def _size(row: Row) -> int:
 
 
 def _is_comment(row: Row) -> bool:
-    found = _COMMENT.match(row.cells[0].rstrip())
+    found = _COMMENT.match(row.cells[0][:200].rstrip())
     return found is not None and found[1] != ""
 
 
 def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadOptions) -> bool:
     """Return whether the rows above a possible header are certainly not a table themselves."""
     is_evident = (
-        header.line > above[-1].line + 1
+        (header.line > above[-1].line + 1 and below[0].line == header.line + 1)
         or any(map(options.is_id, header.cells))
         or any(_is_typed(_column(below, at)) for at, name in enumerate(header.cells) if name)
     )
@@ -237,7 +245,7 @@ def _check_names(
         )
     if _is_comment(row):
         raise _comment_error(row, unit)
-    first = row.cells[0].strip()
+    first = row.cells[0][:200].strip()
     if _COMMENT.match(first) and len(first) > 1:
         notes.append(
             f"{unit} {row.line} is used as the header. If it is a comment, use --header-row"

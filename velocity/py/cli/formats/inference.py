@@ -91,8 +91,7 @@ class Column:
         self._texts += shape == TEXT
         if shape not in self.shapes:
             self.shapes[shape] = Example(line, text[:80])
-            if pattern := shape.pattern():
-                self._known += f"|{pattern}"
+            self._known = "|".join(sorted({"", *map(Shape.pattern, self.shapes)}))
 
     def kinds(self) -> set[str]:
         return {shape.kind for shape in self.shapes}

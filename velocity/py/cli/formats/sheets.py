@@ -66,6 +66,7 @@ def _body(
 ) -> Iterator[tuple[int, list[Any] | InputError]]:
     """Yield the rows below the header, each with one cell per column."""
     width, names = len(header.names), set(header.names)
+    is_checked = options.guess and header.may_be_repeated()
     repeated = Occurrences("row", REPEATED_HEADER)
     for number, cells in rows:
         if number <= header.last_line:
@@ -73,7 +74,7 @@ def _body(
         try:
             if filled(cells[width:]):
                 raise too_many_cells(len(cells), width)
-            may_repeat = options.guess and width > 1 and not names.isdisjoint(cells[:2])
+            may_repeat = is_checked and not names.isdisjoint(cells[:2])
             if may_repeat and header.is_repeated_by(_texts(cells)):
                 repeated.add(number)
             else:
