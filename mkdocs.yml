@@ -97,6 +97,7 @@ nav:
           - guides/full-text-search.md
           - guides/dataframes.md
           - guides/import-export.md
+          - guides/csv.md
           - guides/file-formats.md
           - guides/export.md
       - Concurrent access:

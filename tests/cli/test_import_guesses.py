@@ -222,6 +222,10 @@ def test_no_guess_takes_the_text_as_it_is(load):
     assert load("a,b\n1,2\n", "--no-guess --types auto,b=float").rows == [{"a": 1, "b": 2.0}]
 
 
+def test_a_handwritten_file_with_ids_is_not_an_export(load):
+    assert load("_id, n\na, 1\n", "--id-field _id").rows == [{"_id": "a", "n": 1}]
+
+
 def test_other_quotes(load):
     assert load("a,b\n'x,y','it''s'\n", ["--quote", "'"]).rows == [{"a": "x,y", "b": "it's"}]
 

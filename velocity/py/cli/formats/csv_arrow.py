@@ -18,7 +18,7 @@ class ArrowParser:
     """Parses text in which every line is one row with one cell per column."""
 
     def __init__(self, dialect: Dialect, width: int) -> None:
-        from pyarrow import compute, csv, string  # noqa: F401
+        from pyarrow import compute, csv, string  # noqa: F401  # a failed import must show here
 
         self._names = [str(number) for number in range(width)]
         self._parse = csv.ParseOptions(

@@ -15,9 +15,7 @@ from velocity.py.cli.formats.header import REPEATED_HEADER, Header, Occurrences,
 from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.tokenizer import PIECE, QUOTE_ADVICE, Tokenizer
 
-MISSING_MAX = (
-    1000  # cells that a row may lack, which bounds the nulls that a small file can produce
-)
+MISSING_MAX = 1000  # cells that a row may lack, so that a small file cannot produce endless nulls
 
 _SHORT = (
     "the row has fewer cells than the header, and the missing ones are imported as null. Check "
@@ -44,7 +42,6 @@ class Body:
     ) -> None:
         """`size` is that of the file, in bytes."""
         self._dialect, self._header, self._options = dialect, header, options
-        self._is_export = is_export
         self._guess = options.guess and not is_export
         self._width = len(header.names)
         self._arrow = arrow_parser(dialect, self._width, size)
@@ -149,9 +146,8 @@ class Body:
         fits = Counter(
             each.count(separator) == self._width - 1 for each in io.StringIO(text) if each != "\n"
         )
-        if (
-            fits[True] <= fits[False] or '""' in text
-        ):  # only a program that quotes writes the latter
+        is_quoted = '""' in text  # only a program that quotes cells doubles quotes
+        if is_quoted or fits[True] <= fits[False]:
             return
         if separator not in ",;":  # tabs are rare within cells, and TSV is often not quoted
             raise InputError(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import csv
 import io
+import re
 from collections.abc import Iterator
 from datetime import datetime
 from typing import IO, Any
@@ -17,6 +19,7 @@ from velocity.py.cli.formats.selection import Selection, Table
 from velocity.py.cli.formats.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
 from velocity.py.language.id_field import ID
 
+_SPECIAL = re.compile(r'^ |[,\t"\r\n]')
 _TYPES = {str: "string", int: "int", float: "float", bool: "bool", datetime: "datetime"}
 
 
@@ -24,22 +27,14 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
     """Write UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
     with selection.table() as table:
-        first, *others = map(guarded, table.columns)
-        # Quotes mark the file as an export, and make a single column independent of the delimiter.
-        text.write(first if first == ID and others else _quoted(first))
-        lines = writer(text, delimiter=separator)
-        if others:
-            text.write(separator)
-            lines.writerow(others)
-        else:
-            text.write("\r\n")
+        text.write(_header(list(map(guarded, table.columns)), separator))
+        # With quotes, a single column does not depend on the delimiter.
+        quoting = csv.QUOTE_MINIMAL if len(table.columns) > 1 else csv.QUOTE_ALL
+        lines = writer(text, delimiter=separator, quoting=quoting)
         columns = [Column(name) for name in table.columns]
         for rows in _chunks(table, selection):
             for cells in rows:
-                if others:
-                    lines.writerow(cells)
-                else:
-                    text.write(f"{_quoted(cells[0])}\r\n")
+                lines.writerow(cells)
             block = block_of(range(len(rows)), rows, 0)
             for column, values in zip(columns, block.columns):
                 column.add_all(block.lines, values)
@@ -49,8 +44,15 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
     text.detach()
 
 
-def _quoted(cell: str) -> str:
-    return '"' + cell.replace('"', '""') + '"'
+def _header(names: list[str], separator: str) -> str:
+    """Return the first line. An id field other than _id is quoted, which marks an export."""
+    cells = [
+        '"' + name.replace('"', '""') + '"'
+        if _SPECIAL.search(name) or (at == 0 and name != ID)
+        else name
+        for at, name in enumerate(names)
+    ]
+    return separator.join(cells) + "\r\n"
 
 
 def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:

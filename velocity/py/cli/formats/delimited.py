@@ -125,7 +125,9 @@ class Delimited:
 
     def _check_types(self) -> None:
         names = self._header.names
-        for name in sorted(self._options.types.keys() - {ALL_COLUMNS, *names}) if names else ():
+        unknown = self._options.types.keys() - {ALL_COLUMNS, *names}
+        if names and unknown:
+            name = min(unknown)
             raise InputError(f"--types: column {name!r} not found{did_you_mean(name, names)}")
 
     def _inspect(self) -> list[Column]:

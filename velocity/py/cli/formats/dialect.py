@@ -18,7 +18,7 @@ SAMPLE = 1 << 16  # characters from which the delimiter is detected
 
 _SEPARATORS = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "a vertical bar"}
 _DECLARED = re.compile(r'"?sep=([^\r\n])"?[ ,;\t]*(?:[\r\n]|$)', re.IGNORECASE)  # for Excel
-_FIRST_CELL = re.compile(r'(?:"([^"]*(?:""[^"]*)*)"|([^,\t\r\n]*))([,\t\r\n]|$)')
+_FIRST_CELL = re.compile(r'(?:"([^"]*(?:""[^"]*)*)"|([^,\t\r\n]*))(,(?! )|[\t\r\n]|$)')
 
 
 class Dialect(NamedTuple):

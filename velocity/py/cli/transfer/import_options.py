@@ -7,7 +7,7 @@ import codecs
 import re
 
 from velocity._core.suggestions import suggest_or_list
-from velocity.py.cli.common.arguments import one_of
+from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.options import add_unsharded, check_minimum
 from velocity.py.cli.formats import FORMATS
 from velocity.py.cli.formats.cells import DATE_ORDERS, TYPES
@@ -20,7 +20,7 @@ _TYPE_ALIASES = {
 _TYPE = re.compile(r"(.+?)[=:]\s*(\w+)\s*(?:,|\Z)", re.DOTALL)  # a name may contain commas
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
+def add_arguments(parser: Parser) -> None:
     add = parser.add_argument
     add("file", nargs="?", default="-", help="file to import (standard input by default)")
     add("-c", "--collection", help="target collection (the one in each export record by default)")
@@ -51,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     _add_layout(parser)
 
 
-def _add_conversions(parser: argparse.ArgumentParser) -> None:
+def _add_conversions(parser: Parser) -> None:
     add = parser.add_argument_group("columns").add_argument
     add(
         "--types",
@@ -76,7 +76,7 @@ def _add_conversions(parser: argparse.ArgumentParser) -> None:
     add("--nest", action="store_true", help="import names such as address.city as nested fields")
 
 
-def _add_layout(parser: argparse.ArgumentParser) -> None:
+def _add_layout(parser: Parser) -> None:
     add = parser.add_argument_group("layout of CSV, TSV and Excel files").add_argument
     add(
         "--separator", type=_separator, metavar="CHAR", help="field delimiter (detected by default)"

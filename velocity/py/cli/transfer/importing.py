@@ -129,7 +129,7 @@ class _Importer:
         self._store = Store(options, db, target, self._summary)
         self._normalizer = Normalizer(options.clean)
         self._nesting = Nesting(options.nest)
-        is_typed = isinstance(source.values, Delimited)
+        is_typed = isinstance(source.values, Delimited)  # it applies --types and --null itself
         self._retyping = Retyping(ReadOptions() if is_typed else read_options(options))
 
     def run(self) -> int:
@@ -202,7 +202,7 @@ class _Importer:
             return
         positions = Position.of_rows(numbers, self._source.unit, run.lines)
         self._position = positions[-1]
-        self._nesting.applied(run.columns)
+        self._nesting.applied(run.columns)  # only records the dotted names
         if any(map(has_lookalikes, run.columns.values())):
             for position, document in zip(positions, run.documents):
                 self._normalizer.checked(position, document)
