@@ -4,12 +4,12 @@ import sys
 import zipfile
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[1]
 REQUIRED = (
     "velocity/py.typed",
     "velocity/_core/engine.pyi",
     "velocity/py/cli/program.py",
-    "velocity/py/cli/web/page.html",
-    "velocity/py/cli/web/page.js",
+    *(str(path.relative_to(ROOT)) for path in (ROOT / "velocity/py/cli/web/static").iterdir()),
 )
 EXTENSIONS = {"codec", "document", "engine", "filter", "limits", "waiting"}
 FORBIDDEN = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,12 +12,11 @@ pytest.importorskip("prometheus_client")
 
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
+from support.console import console, fetch  # noqa: E402
 from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity.py.cli.web.routes import respond  # noqa: E402
 from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
 from velocity.py.monitoring import alerts  # noqa: E402
-from velocity.py.server.permissions import UNRESTRICTED  # noqa: E402
 
 
 def test_dead_member_is_reported_with_its_lag(tmp_path, monkeypatch):
@@ -38,8 +36,8 @@ def test_dead_member_is_reported_with_its_lag(tmp_path, monkeypatch):
         eventually(lambda: re.search(r" and is \d+ seconds behind", texts()))  # on the leader
         assert all(db.health().ok for db in cluster.nodes.values())
         leads = next(db for name, db in cluster.nodes.items() if name not in db.cluster.lags())
-        body = respond(leads, "/cluster", {}, UNRESTRICTED).body
-        shown = {each["node_id"]: each for each in json.loads(body)}
+        with console(leads) as page:
+            shown = {each["node_id"]: each for each in fetch(page.url, "cluster")}
         assert set(shown) == {"n1", "n2", "n3"} and shown[away]["lag"] > 1
         assert [each["role"] for each in shown.values()].count("leader") == 1
         cluster.start(away)

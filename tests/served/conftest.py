@@ -1,13 +1,21 @@
-"""A database that is served on a Unix socket."""
+"""A database that is served on a Unix socket, and the time limit of the web console."""
 
 from __future__ import annotations
 
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
+from velocity.py.cli.web import queries
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
+
+
+@pytest.fixture(autouse=True)
+def patient_console(monkeypatch):
+    """A query of the web console must not time out because the machine stalls."""
+    monkeypatch.setattr(queries, "SECONDS_MAX", DEADLINE)
 
 
 @pytest.fixture

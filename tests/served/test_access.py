@@ -11,7 +11,6 @@ import pytest
 
 import velocity
 from support.access import GRANTS, ROLES, hashed, issue_certificates
-from support.browser import CHROMIUM, Browser
 from support.serving import Raw
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Compare, Grant, NotFoundError, PermissionDeniedError, Query
@@ -319,22 +318,11 @@ def test_the_web_ui_applies_the_roles(db):
             assert get(path, READER)[0] == get(path, "for the page")[0] != 403
             status, body = get(path, "reporter")
             assert "secrets" not in body
-            assert (status == 403) == (route in ("/stats", "/metrics", "/calls", "/slow-queries"))
+            assert (status == 403) == (
+                route in ("/stats", "/metrics", "/calls", "/slow-queries", "/history")
+            )
         assert get("/documents?collection=secrets", "reporter")[0] == 403
+        assert get("/count?collection=secrets", "reporter")[0] == 403
         assert "'secrets'" not in get("/documents?collection=secrets2", f"{READER} jobs")[1]
         listed = json.loads(get("/collections", "reporter")[1])
         assert [each["name"] for each in listed] == ["jobs", "reports"]
-
-
-@pytest.mark.slow
-@pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
-def test_a_limited_role_can_use_the_web_ui(db, tmp_path):
-    with PageServer(db, address_of("127.0.0.1:0")) as page, Browser(tmp_path) as browser:
-        browser.call("Page.navigate", url=page.url)
-        browser.until("document.getElementById('sign-in')?.hidden === false")
-        browser.ask("document.getElementById('token').focus()")
-        browser.type("reporter")
-        browser.press("Enter")
-        browser.until("document.querySelectorAll('#collections tbody button').length === 2")
-        assert browser.ask("document.getElementById('health').textContent").startswith("Healthy")
-        assert "secrets" not in browser.ask("document.body.textContent")

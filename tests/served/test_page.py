@@ -1,28 +1,22 @@
-"""The server of `velocity serve --http`: its endpoints, access control and web UI."""
+"""The server of `velocity serve --http`: its endpoints and access control."""
 
 from __future__ import annotations
 
 import http.client
 import json
 import os
-import socket
-import ssl
-import threading
-from contextlib import ExitStack
 from urllib.parse import urlencode, urlsplit
 
 import pytest
 
 import velocity
-from support.browser import CHROMIUM, Browser
-from support.waiting import DEADLINE, join, repeat_until
+from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.cli.web.connections import CONNECTIONS_MAX
+from velocity.py.cli.web import queries
 from velocity.py.cli.web.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 HOSTILE = "<img src=x onerror=\"document.title='caught'\">"
-CERTIFICATES = os.path.join(os.path.dirname(__file__), "certificates")
 
 
 @pytest.fixture(scope="module")
@@ -118,6 +112,35 @@ def test_invalid_document_request_returns_an_error(page, values, status, message
     assert actual_status == status and message in body["error"]
 
 
+def test_count(page):
+    assert data(page, "/count", collection="users") == (200, {"count": 300})
+    assert data(page, "/count", collection="users", filter='{"n": {"$lt": 7}}')[1] == {"count": 7}
+
+
+def test_info(page):
+    info = data(page, "/info")[1]
+    assert (info["name"], info["mode"]) == ("In-memory database", "memory-only")
+    assert (info["version"], info["pid"]) == (velocity.__version__, os.getpid())
+    assert info["uptime"] > 0 and info["error"] is None
+
+
+@pytest.mark.parametrize("path", ["/documents", "/count"])
+def test_a_query_has_a_time_limit(page, monkeypatch, path):
+    monkeypatch.setattr(queries, "SECONDS_MAX", 1e-9)
+    status, body = data(page, path, collection="users", filter='{"name": "none"}')
+    assert status == 504 and "add an index" in body["error"]
+
+
+def test_a_sort_has_a_memory_limit(page, monkeypatch):
+    monkeypatch.setattr(queries, "MEMORY_MAX", 1000)
+    assert data(page, "/documents", collection="users", sort="name,-n", offset=250)[0] == 422
+
+
+def test_only_the_files_of_the_console_are_served(page):
+    for path in ("/../server.py", "/static/page.js", "/%2e%2e/server.py"):
+        assert http_request(page, path)[0] == 404
+
+
 def test_large_documents_limit_the_page_size():
     with velocity.open() as db, PageServer(db, address_of("127.0.0.1:0")) as page:
         db.create_collection("big").put_many((str(n), {"text": "x" * 3_000_000}) for n in range(5))
@@ -155,63 +178,6 @@ def test_token_is_required_for_data(db):
         assert http_request(page, "/stats", Authorization=shown)[0] == 200
 
 
-HEALTH = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
-
-
-def is_answered(client, request):
-    try:
-        client.sendall(request)
-        with http.client.HTTPResponse(client) as response:
-            response.begin()
-            return json.load(response)["ok"]
-    except (ConnectionError, ssl.SSLError):
-        return False
-
-
-@pytest.mark.parametrize(
-    ("secure", "sent"), [(False, b""), (False, HEALTH[:25]), (False, HEALTH), (True, HEALTH)]
-)
-def test_a_new_connection_replaces_an_idle_one(db, secure, sent):
-    certificate = (f"{CERTIFICATES}/node.pem", f"{CERTIFICATES}/node.key") if secure else None
-    context = ssl.create_default_context(cafile=f"{CERTIFICATES}/ca.pem")
-    with (
-        PageServer(db, address_of("127.0.0.1:0"), None, certificate) as page,
-        ExitStack() as opened,
-    ):
-        at = urlsplit(page.url)
-
-        def connect():
-            client = socket.create_connection((at.hostname, at.port), DEADLINE)
-            return opened.enter_context(
-                context.wrap_socket(client, server_hostname=at.hostname) if secure else client
-            )
-
-        clients = [connect() for _ in range(CONNECTIONS_MAX)]
-        for client in clients:
-            if sent == HEALTH:
-                assert is_answered(client, HEALTH)
-            else:
-                client.sendall(sent)
-        assert is_answered(connect(), HEALTH)
-        rest = HEALTH.removeprefix(sent) or HEALTH
-        assert sum(is_answered(client, rest) for client in clients) == CONNECTIONS_MAX - 1
-
-
-def test_idle_and_malformed_clients_do_not_block_others(page):
-    at = urlsplit(page.url)
-    held = [
-        socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
-        for _ in range(CONNECTIONS_MAX - 8)
-    ]
-    strange = socket.create_connection((at.hostname, at.port), timeout=DEADLINE)
-    strange.sendall(b"\x16\x03\x01" + bytes(range(256)) * 300 + b"\r\n\r\n")
-    try:
-        assert data(page, "/health")[0] == 200
-    finally:
-        for each in (*held, strange):
-            each.close()
-
-
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -228,51 +194,3 @@ def test_invalid_http_options_are_rejected(arguments, message, tmp_path, monkeyp
     assert main(["serve", "-d", "data", *arguments]) == 2
     out, err = capsys.readouterr()
     assert out == "" and err.count("\n") == 1 and message in err
-
-
-@pytest.fixture
-def busy(db):
-    """A thread that writes continuously."""
-    rest = threading.Event()
-
-    def write():
-        while not rest.wait(0.001):
-            db["users"].put("u299", {"n": 299, "name": HOSTILE})
-
-    thread = threading.Thread(target=write)
-    thread.start()
-    yield
-    rest.set()
-    join(thread)
-
-
-@pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
-def test_web_ui_in_a_browser(page, busy, tmp_path):
-    with Browser(tmp_path) as browser:
-        browser.show(1200, 900)
-        browser.call("Page.navigate", url=page.url)
-        browser.until("document.querySelector('main')?.hidden === false")
-        browser.until(
-            "refresh().then(() => parseInt(document.querySelector('#tiles strong').textContent) > 0)"
-        )
-        for _ in repeat_until(lambda: browser.ask("document.activeElement.textContent") == "users"):
-            browser.press("Tab")
-        browser.press("Enter")
-        browser.until("document.querySelector('#documents strong')?.textContent === 'u000'")
-        browser.press("Tab")
-        browser.type('{"n": {"$gte": 5}}')
-        browser.press("Enter")
-        browser.until("document.querySelector('#documents strong').textContent === 'u005'")
-        assert browser.ask("document.getElementById('plan').textContent").startswith(
-            "Index scan on n_1 ("
-        )
-        paper = "getComputedStyle(document.body).backgroundColor"
-        light = browser.ask(paper)
-        browser.show(360, 700, "dark")
-        assert (
-            browser.ask(paper) != light
-            and browser.ask("document.documentElement.scrollWidth") == 360
-        )
-        seen = browser.ask("document.documentElement.outerHTML")
-    assert ">Healthy<" in seen and "<title>VelocityDB</title>" in seen and "Slow queries" in seen
-    assert "&lt;img src=x" in seen and "<img" not in seen and "<b>" not in seen

@@ -1,4 +1,4 @@
-"""The text of the web UI: suggestions, plan descriptions and hidden aliases."""
+"""The text of the HTTP endpoints: suggestions and aliases."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from urllib.parse import urlsplit
 import pytest
 
 import velocity
-from support.browser import CHROMIUM, Browser
 from support.waiting import DEADLINE
 from velocity.py.cli.web.server import PageServer
 from velocity.py.wire.addresses import address_of
@@ -49,23 +48,3 @@ def test_unknown_path(page):
 def test_json_keeps_aliases(page):
     assert {"replica_lag", "following"} <= get(page, "/health")[1]["checks"].keys()
     assert {"memory_overhead", "memory_beside_cache"} <= get(page, "/stats")[1].keys()
-
-
-@pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
-def test_labels_in_a_browser(page, tmp_path):
-    with Browser(tmp_path / "browser") as browser:
-        browser.call("Page.navigate", url=f"{page.url}#users")
-        browser.until("document.querySelector('#documents strong')?.textContent === 'a'")
-        for filter, method in (({"_id": "a"}, "Id lookup"), ({"n": 1}, "Full collection scan")):
-            plan = browser.ask(
-                f"byId('filter').value = {json.dumps(json.dumps(filter))};"
-                "find().then(() => byId('plan').textContent)"
-            )
-            assert plan.startswith(method)
-
-        checks = dict.fromkeys(("replica_lag", "following"), "warning: late")
-        shown = browser.ask(
-            f"drawHealth({json.dumps({'ok': True, 'checks': checks})});"
-            "[byId('health').textContent, byId('problems').textContent]"
-        )
-        assert shown == ["Healthy, with warnings", "replica_lag: warning: late"]

@@ -7,19 +7,12 @@ from contextlib import closing
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
-import pytest
-
 import velocity
 from support.access import GRANTS
-from support.browser import CHROMIUM, Browser
 from support.queues import HOUR
 from support.waiting import DEADLINE
 from velocity.py.cli.web.server import PageServer
 from velocity.py.wire.addresses import address_of
-
-MARKUP = "<img src=x>"
-ROWS = """[...document.querySelectorAll('#queues tbody tr')].map(
-    (row) => [...row.cells].map((cell) => cell.textContent))"""
 
 
 def fill(db):
@@ -45,33 +38,3 @@ def test_the_endpoint_lists_the_queues_that_a_role_may_read():
         assert jobs.pop("oldest_age") > 0
         assert jobs == {"name": "jobs", "delayed": 0, "ready": 2, "held": 0, "done": 0, "dead": 1}
         assert [each["name"] for each in queues(page, "reporter")] == ["jobs"]
-
-
-@pytest.mark.slow
-@pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
-def test_the_table_in_a_browser(tmp_path):
-    with (
-        velocity.open() as db,
-        PageServer(db, address_of("127.0.0.1:0")) as page,
-        Browser(tmp_path) as browser,
-    ):
-        db.create_collection("users")
-        browser.show(360, 700)
-        browser.call("Page.navigate", url=page.url)
-        browser.until("document.querySelector('#collections button')?.textContent === 'users'")
-        assert browser.ask("byId('queues').hidden") is True
-        fill(db)
-        rows = browser.until(
-            "refresh().then(() => !byId('queues').hidden && "
-            f"byId('queues').querySelector('[colspan]') && {ROWS})"
-        )
-        assert rows[0] == ["broken", "a document in the queue is not a valid job"]
-        assert rows[1][:6] == ["jobs", "0", "2", "0", "0", "1"]
-        assert browser.ask("document.documentElement.scrollWidth") == 360
-
-        figures = {"delayed": 1200, "ready": 1, "held": 0, "done": 0, "dead": 0, "oldest_age": 5400}
-        drawn = [{"name": MARKUP, **figures}, {"name": "q", "error": MARKUP}]
-        assert browser.ask(f"drawQueues({json.dumps(drawn)}); {ROWS}") == [
-            [MARKUP, "1,200", "1", "0", "0", "0", "1.5 h"],
-            ["q", MARKUP],
-        ]

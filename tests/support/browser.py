@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import subprocess
+import time
 
 from support.processes.programs import Program
 from support.waiting import DEADLINE, attempts, read_some
@@ -16,11 +17,14 @@ QUIET = (
     "--disable-background-networking", "--disable-component-update", "--remote-debugging-pipe",
 )  # fmt: skip
 ROOT = ["--no-sandbox"] if os.geteuid() == 0 else []
-CODES = {"Tab": 9, "Enter": 13}
+CODES = {
+    "Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowLeft": 37, "ArrowUp": 38,
+    "ArrowRight": 39, "ArrowDown": 40,
+}  # fmt: skip
 
 
 class Browser:
-    """One window."""
+    """One window. `problems` collects its uncaught exceptions and policy violations."""
 
     def __init__(self, directory):
         reads, self._to = os.pipe()
@@ -38,7 +42,7 @@ class Browser:
         self._process = Program(command, pass_fds=(reads, writes), stderr=subprocess.DEVNULL)
         os.close(reads)
         os.close(writes)
-        self._unread = b""
+        self._unread, self.problems = b"", []
         self._number, self._window = 0, {}
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
         self._window = {
@@ -46,6 +50,9 @@ class Browser:
                 "sessionId"
             ]
         }
+        self.call("Runtime.enable")
+        self.call("Log.enable")
+        self.call("Emulation.setFocusEmulationEnabled", enabled=True)
 
     def __enter__(self):
         return self
@@ -63,7 +70,20 @@ class Browser:
         for _ in attempts(lambda: f"Chromium has not answered {method}"):
             answer = self._next_message()
             if answer.get("id") == self._number:
-                return answer["result"]
+                return answer.get("result", {})  # an error if the page is being replaced
+            entry = answer.get("params", {}).get("entry", {})
+            if (
+                answer.get("method") == "Runtime.exceptionThrown"
+                or entry.get("source") == "security"
+            ):
+                self.problems.append(answer["params"])
+
+    def open(self, url):
+        """Load a page afresh, even if only its fragment differs from the current one."""
+        for address in ("about:blank", url):
+            self.ask("window.isOld = true")
+            self.call("Page.navigate", url=address)
+            self.until("!window.isOld && document.readyState === 'complete'")
 
     def _next_message(self):
         while b"\0" not in self._unread:
@@ -76,12 +96,33 @@ class Browser:
     def ask(self, script):
         """Evaluate an expression in the page and return its value."""
         asked = {"expression": script, "awaitPromise": True, "returnByValue": True}
-        return self.call("Runtime.evaluate", **asked)["result"].get("value")
+        return self.call("Runtime.evaluate", **asked).get("result", {}).get("value")
 
     def until(self, script):
-        for _ in attempts(lambda: f"still false: {script}"):
+        for _ in attempts(lambda: f"still false: {script}\n{self.ask('document.body.innerText')}"):
             if found := self.ask(script):
                 return found
+            time.sleep(0.01)
+
+    def texts(self, selector):
+        """Return the text of each visible element that matches."""
+        found = f"[...document.querySelectorAll({json.dumps(selector)})]"
+        return self.ask(f"{found}.filter((e) => e.checkVisibility()).map((e) => e.textContent)")
+
+    def until_text(self, selector, text):
+        """Wait until a visible element that matches contains the text."""
+        self.until(
+            f"[...document.querySelectorAll({json.dumps(selector)})]"
+            f".some((e) => e.checkVisibility() && e.textContent.includes({json.dumps(text)}))"
+        )
+
+    def tab_to(self, text):
+        """Press Tab until the focus is on the element with this id, label or start of its text."""
+        names = "((e) => [e.id, e.ariaLabel, e !== document.body && e.textContent])"
+        for _ in attempts(lambda: f"Tab does not reach {text}"):
+            self.press("Tab")
+            if any(n and n.startswith(text) for n in self.ask(f"{names}(document.activeElement)")):
+                return
 
     def press(self, key):
         about = {"key": key, "code": key, "windowsVirtualKeyCode": CODES[key]}

@@ -43,7 +43,7 @@ from velocity.py.cli.data import (
     update,
     watch,
 )
-from velocity.py.cli.serving import serve, token
+from velocity.py.cli.serving import serve, token, ui
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
 from velocity.py.cli.transfer import copying, exporting, importing
 
@@ -85,7 +85,7 @@ def make_parser() -> Parser:
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
-        bench, demo, cluster, simulate, top, token, colonyos, queues,
+        bench, demo, cluster, simulate, top, token, ui, colonyos, queues,
         statistics, indexes, update, search, watch,
     ):  # fmt: skip
         module.add_commands(commands)

@@ -15,7 +15,7 @@ SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "expired", "garbage_bytes", "index_memory",
     "indexes_building", "live_bytes", "memory_overhead", "memory_usage", "name_memory",
-    "record_memory", "segments", "table_memory",
+    "record_memory", "segments", "table_memory", "writes",
 )  # fmt: skip
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import weakref
 from collections.abc import Sequence
 from typing import Any
@@ -30,6 +31,7 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
     about = {
         "instance": instance_of(db),
         "pid": os.getpid(),
+        "version": sys.modules["velocity"].__version__,  # an import would reach higher layers
         "calls_only": len(embedded_backend(db).admin.engines()) > 1,  # the fast path serves one
         "storage_mode": db.config.storage_mode.value,
         "capabilities": vars(db.capabilities),

@@ -14,7 +14,7 @@ GROUPS = {
     "Collections": ("collections", "index", "drop"),
     "Import and export": ("import", "export", "copy"),
     "Administration": (
-        "status", "stats", "top", "queue", "compact", "verify", "backup", "restore", "repair",
+        "status", "stats", "top", "ui", "queue", "compact", "verify", "backup", "restore", "repair",
     ),
     "Server and cluster": ("serve", "cluster", "token", "colonyos"),
     "Tools": ("shell", "completion", "bench", "demo", "simulate"),

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 from typing import Any
 
+from velocity._core.errors import DatabaseLockedError
 from velocity.py.cli.common.options import add_command
 from velocity.py.cli.common.settings import Settings
+from velocity.py.cli.serving import ui
 from velocity.py.cli.serving.options import add_server_options, server_config
 from velocity.py.cli.serving.service import open_service
 
@@ -29,6 +32,15 @@ def add_commands(commands: Any) -> None:
 
 
 def run_serve(options: argparse.Namespace) -> int:
-    with open_service(options, server_config(options, Settings(options))) as service:
-        service.report_ready()
-        return service.run_until_shutdown()
+    config = server_config(options, Settings(options))
+    try:
+        with open_service(options, config) as service:
+            service.report_ready()
+            return service.run_until_shutdown()
+    except DatabaseLockedError as error:
+        if options.http is None:
+            raise
+        if not ui.can_attach(options, config):
+            advice = f"For the web UI alone, run: velocity ui {shlex.quote(str(config.data_dir))}"
+            raise DatabaseLockedError(f"{error}. {advice}", error.pid) from None
+    return ui.serve_console_only(options, config)

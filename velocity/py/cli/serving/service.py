@@ -106,8 +106,7 @@ class Service:
 
 def open_service(options: argparse.Namespace, config: Config) -> AbstractContextManager[Service]:
     """Return a context manager that opens the database, serves it and handles signals."""
-    logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alerts, rejected clients
-    _raise_open_files_limit()
+    prepare_process()
     if config.cluster is not None:
         return _open_node(options, config, config.cluster.listen)
     return _open_server(options, config)
@@ -124,7 +123,7 @@ def _open_server(options: argparse.Namespace, config: Config) -> Iterator[Servic
     checked = checked_addresses(addresses, tls, options.insecure)  # before any file is created
     if tls and options.http is None and all(each.path is not None for each in checked):
         warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
-    with handling_signals() as signals, _web_ui(options, config) as page, VelocityDB(config) as db:
+    with handling_signals() as signals, web_ui(options, config) as page, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
             if not (config.read_only or config.share):  # a shared directory has its socket
                 serve_directory(options, db, checked)
@@ -134,7 +133,7 @@ def _open_server(options: argparse.Namespace, config: Config) -> Iterator[Servic
 @contextmanager
 def _open_node(options: argparse.Namespace, config: Config, address: str) -> Iterator[Service]:
     logging.getLogger("velocity").setLevel(logging.INFO)  # includes each new leader
-    with handling_signals() as signals, _web_ui(options, config) as page:
+    with handling_signals() as signals, web_ui(options, config) as page:
         with signals.exiting():  # joining a cluster can take long
             db = VelocityDB(config)
         backend: Any = db._backend
@@ -142,7 +141,7 @@ def _open_node(options: argparse.Namespace, config: Config, address: str) -> Ite
             yield Service(options, db, [address], page, signals, backend.node)
 
 
-def _web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManager[Any]:
+def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManager[Any]:
     """Return a context manager that yields the server for --http, or None without that option."""
     if options.http is None:
         if options.http_token is not None:
@@ -150,16 +149,29 @@ def _web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManag
         return nullcontext()
     from velocity.py.cli.web.server import PageServer  # slow to import
 
-    token = None
-    if options.http_token is not None:
-        try:
-            token = Path(options.http_token).read_text(encoding="utf-8").strip()
-        except OSError as error:
-            raise InputError(f"{options.http_token}: {error.strerror}") from None
-        if not token:
-            raise InputError(f"{options.http_token}: the token file is empty")
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
-    return PageServer(config, address_of(options.http), token, certificate)
+    return PageServer(config, address_of(options.http), http_token(options), certificate)
+
+
+def http_token(options: argparse.Namespace) -> str | None:
+    """Return the token in the file of --http-token, or None without that option."""
+    if options.http_token is None:
+        return None
+    try:
+        token = Path(options.http_token).read_text(encoding="utf-8").strip()
+    except OSError as error:
+        raise InputError(f"{options.http_token}: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise InputError(f"{options.http_token}: the token file must be UTF-8 text") from None
+    if not token:
+        raise InputError(f"{options.http_token}: the token file is empty")
+    return token
+
+
+def prepare_process() -> None:
+    """Set up the log output and the limits of a server."""
+    logging.basicConfig(format="%(asctime)s %(message)s")  # slow queries, alerts, rejected clients
+    _raise_open_files_limit()
 
 
 def _raise_open_files_limit() -> None:

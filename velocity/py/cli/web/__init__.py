@@ -1,1 +1,1 @@
-"""`velocity serve --http`: the web UI, and the endpoints for health, metrics and counters."""
+"""The web console, and the HTTP endpoints for health, metrics and counters."""

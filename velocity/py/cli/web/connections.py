@@ -1,51 +1,55 @@
-"""Limits the connections of the HTTP server without letting idle ones lock out new clients."""
+"""Limits what the HTTP server's clients can hold, so that none of them can lock out the others."""
 
 from __future__ import annotations
 
 import socket
 import threading
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from http.client import LineTooLong
+from io import BufferedIOBase
 
-CONNECTIONS_MAX = 32
-GRACE = 0.25  # seconds in which a client can send its request without being disconnected
+CONNECTIONS_MAX = 256
+UNSENT_MAX = 128 << 20  # bytes in the responses that clients are still receiving
+HEADERS_MAX = 64 << 10  # bytes per request
+QUERIES_RUNNING, QUERIES_ADMITTED = 8, 128  # the other connections stay free for health checks
+QUERY_WAIT = 10.0  # seconds
 
 
 class Connections:
-    """The open connections. One is idle unless a complete request of it is being answered."""
+    """The open connections. One is idle unless the server is computing a response for it.
+
+    So a client that sends or receives slowly is idle, and can be disconnected.
+    """
 
     def __init__(self) -> None:
-        self.contended = False  # a new connection is waiting for a slot
         self._changed = threading.Condition()
-        self._idle: dict[socket.socket, float] = {}  # since when, oldest first
+        self._idle: dict[socket.socket, int] = {}  # the size of each one's response, oldest first
         self._busy: set[socket.socket] = set()
         self._closed = False
 
     def admit(self, connection: socket.socket) -> bool:
-        """Wait for a slot, and free one by disconnecting the client that has been idle longest.
+        """Take a slot, if necessary by disconnecting the client that has been idle longest.
 
         Returns False if the server is closing.
         """
         with self._changed:
             while not self._closed and len(self._idle) + len(self._busy) >= CONNECTIONS_MAX:
-                self.contended = True
-                oldest = next(iter(self._idle), None)
-                if oldest is None:
-                    self._changed.wait()
-                elif (left := self._idle[oldest] + GRACE - time.monotonic()) > 0:
-                    self._changed.wait(left)
+                if self._idle:
+                    self._disconnect(next(iter(self._idle)))
                 else:
-                    del self._idle[oldest]
-                    with suppress(OSError):  # SSLSocket.shutdown is not safe during a read
-                        socket.socket.shutdown(oldest, socket.SHUT_RDWR)
-            self.contended = False
-            self._idle[connection] = time.monotonic()
+                    self._changed.wait()
+            self._idle[connection] = 0
             return not self._closed
+
+    def _disconnect(self, connection: socket.socket) -> None:
+        del self._idle[connection]
+        with suppress(OSError):  # SSLSocket.shutdown is not safe during a read
+            socket.socket.shutdown(connection, socket.SHUT_RDWR)
 
     @contextmanager
     def busy(self, connection: socket.socket) -> Iterator[None]:
-        """Protect a connection while its request is answered."""
+        """Protect a connection while its response is computed."""
         with self._changed:
             if self._idle.pop(connection, None) is None:
                 raise ConnectionAbortedError("disconnected while idle")
@@ -55,8 +59,21 @@ class Connections:
         finally:
             with self._changed:
                 self._busy.remove(connection)
-                self._idle[connection] = time.monotonic()
+                self._idle[connection] = 0
                 self._changed.notify()
+
+    def sending(self, connection: socket.socket, size: int) -> None:
+        """Record the size of the response that is being sent, and 0 afterwards.
+
+        Beyond UNSENT_MAX, this disconnects the clients that have been receiving longest.
+        """
+        with self._changed:
+            if connection not in self._idle:
+                return
+            for other in [each for each, unsent in self._idle.items() if unsent and size]:
+                if sum(self._idle.values()) + size > UNSENT_MAX:
+                    self._disconnect(other)
+            self._idle[connection] = size
 
     def remove(self, connection: socket.socket) -> None:
         """Free the slot of a connection. Call this before closing it."""
@@ -65,7 +82,42 @@ class Connections:
             self._changed.notify()
 
     def close(self) -> None:
-        """Admit no more connections."""
+        """Admit no more connections, and disconnect the idle ones."""
         with self._changed:
             self._closed = True
+            for connection in [each for each, unsent in self._idle.items() if not unsent]:
+                self._disconnect(connection)
             self._changed.notify()
+
+
+class QuerySlots:
+    """Lets a few queries run at a time, and a limited number wait."""
+
+    def __init__(self) -> None:
+        self._admitted = threading.Semaphore(QUERIES_ADMITTED)
+        self._running = threading.Semaphore(QUERIES_RUNNING)
+
+    @contextmanager
+    def slot(self) -> Iterator[bool]:
+        """Yield whether the query may run."""
+        with ExitStack() as held:
+            for semaphore, wait in ((self._admitted, 0), (self._running, QUERY_WAIT)):
+                if not semaphore.acquire(timeout=wait):
+                    yield False
+                    return
+                held.callback(semaphore.release)
+            yield True
+
+
+class HeaderReader:
+    """Reads the header lines of one request, up to HEADERS_MAX."""
+
+    def __init__(self, file: BufferedIOBase) -> None:
+        self._file, self._left = file, HEADERS_MAX
+
+    def readline(self, size: int) -> bytes:
+        line = self._file.readline(size)
+        self._left -= len(line)
+        if self._left < 0:
+            raise LineTooLong("the headers")
+        return line

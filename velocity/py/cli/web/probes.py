@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-import json
-
-from velocity.py.api.database import VelocityDB
-from velocity.py.cli.web.routes import JSON, Response
+from velocity.py.cli.web.responses import Response, json_response
+from velocity.py.cli.web.sampler import Sampler
+from velocity.py.cli.web.subject import Access
 from velocity.py.monitoring.probes import failure_reason
 
 LIVE, READY = PROBES = "/livez", "/readyz"
 
 
-def probe(db: VelocityDB | None, path: str, stopping: bool) -> Response:
-    """Answer a request for a path in PROBES. `db` is None until the database is open."""
-    reason = _reason(db, path, stopping)
+def probe(sampler: Sampler | None, path: str, stopping: bool) -> Response:
+    """Answer a request for a path in PROBES. `sampler` is None until the database is open."""
+    reason = _reason(sampler, path, stopping)
     body = {"ok": True} if reason is None else {"ok": False, "reason": reason}
-    return Response(503 if reason else 200, JSON, (json.dumps(body) + "\n").encode())
+    return json_response(body, 503 if reason else 200)
 
 
-def _reason(db: VelocityDB | None, path: str, stopping: bool) -> str | None:
-    if db is None or stopping:
+def _reason(sampler: Sampler | None, path: str, stopping: bool) -> str | None:
+    if sampler is None or stopping:
         return None if path == LIVE else "stopping" if stopping else "starting"
-    return failure_reason(db._backend.admin, path == READY)
+    subject = sampler.source.subject
+    if subject.access is Access.PROCESS:
+        return failure_reason(subject.db._backend.admin, path == READY)
+    return "unreachable" if path == READY and sampler.status.error is not None else None

@@ -2,79 +2,87 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Mapping, Sequence
+import logging
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import asdict
-from typing import Any, NamedTuple
+from typing import Any
 
+from velocity import __version__
 from velocity._core.errors import (
     ConfigError,
+    MemoryLimitError,
     NotFoundError,
     PermissionDeniedError,
     QueryError,
+    QueryTimeoutError,
     SchemaError,
+    VelocityError,
 )
-from velocity.py.api.database import VelocityDB
+from velocity._core.waiting import steady_clock
+from velocity.py.api.collection import Collection
 from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.collections import describe_collection
-from velocity.py.cli.data.documents import with_metadata
+from velocity.py.cli.web import queries
+from velocity.py.cli.web.history import RANGES
+from velocity.py.cli.web.request import Request
+from velocity.py.cli.web.responses import Response, error_response, json_response
+from velocity.py.cli.web.subject import Access, Subject
 from velocity.py.config.access import Role
 from velocity.py.monitoring.queues import describe_queues
-from velocity.py.runtime.aliases import with_aliases
+from velocity.py.runtime.aliases import ALIASES, with_aliases
 from velocity.py.server.guard import hiding_names, visible_collections, visible_health
-from velocity.py.server.permissions import Permissions
 
-DOCUMENTS_MAX = 200  # per response
-BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
-JSON = "application/json; charset=utf-8"
+logger = logging.getLogger("velocity")
 
 
-class Response(NamedTuple):
-    """An HTTP response."""
-
-    status: int
-    content_type: str
-    body: bytes
-
-
-Parameters = Mapping[str, str]
-
-
-def _json(value: Any, status: int = 200) -> Response:
-    return Response(status, JSON, (dump_json(value) + "\n").encode())
-
-
-def _health(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    health = visible_health(permissions, db.health())
-    return _json(asdict(health), 200 if health.ok else 503)
+def _info(request: Request) -> Response:
+    """Describe the database as of the last sample, so that this also responds in an outage."""
+    access, description, started, error = request.sampler.status
+    info = {
+        **vars(description),
+        "uptime": None if started is None else steady_clock() - started,
+        "access": access.value,
+        "error": error,
+        "console_version": __version__,
+        "aliases": list(ALIASES.values()),  # old names in /stats and /health
+    }
+    del info["instance"]
+    if not request.permissions.allows(Role.READ_ONLY):
+        info |= {"location": None, "error": error and "the database is unavailable"}
+    return json_response(info)
 
 
-def _stats(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    counters = asdict(db.stats())
-    counters.update(counters.pop("extra"))
-    return _json(counters)
+def _history(request: Request) -> Response:
+    name = request.parameters.get("range", "") or next(iter(RANGES))
+    if name not in RANGES:
+        raise InputError(f"range must be one of {', '.join(RANGES)}, got {name!r:.80}")
+    history = request.sampler.history.read(name, steady_clock(), time.time())
+    return json_response({**history, "interrupted": request.sampler.status.error is not None})
 
 
-def _calls(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    return _json(db.calls())
+def _health(request: Request) -> Response:
+    health = visible_health(request.permissions, request.subject.health())
+    return json_response(asdict(health), 200 if health.ok else 503)
 
 
-def _slow_queries(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    return _json(db.slow_queries())
-
-
-def _cluster(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
+def _cluster(request: Request) -> Response:
     """List the nodes with their lag in seconds, where it is known. Empty without a cluster."""
+    db = request.db
     if db.config.cluster is None:
-        return _json([])
+        return json_response([])
     lags = db.cluster.lags()
     members = db.cluster.members()
-    return _json([{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members])
+    return json_response(
+        [{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members]
+    )
 
 
-def _metrics(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    collector = db.metrics()
+def _metrics(request: Request) -> Response:
+    if not request.subject.has_activity:
+        raise ConfigError("metrics require a connection to the process that runs the database")
+    collector = request.db.metrics()
     from prometheus_client import CONTENT_TYPE_LATEST
 
     return Response(200, CONTENT_TYPE_LATEST, exposition([collector]))
@@ -90,80 +98,63 @@ def exposition(collectors: Sequence[Any]) -> bytes:
     return generate_latest(registry)
 
 
-def _collections(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    names = visible_collections(permissions, db.list_collections())
-    return _json([describe_collection(db.collection(name)) for name in names])
+def _collections(request: Request) -> Response:
+    described = []
+    for name in visible_collections(request.permissions, request.db.list_collections()):
+        with suppress(NotFoundError):  # dropped concurrently
+            described.append(_collection(request.subject, request.db.collection(name)))
+    return json_response(described)
 
 
-def _queues(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    return _json(describe_queues(db, visible_collections(permissions, db.list_queues())))
+def _collection(subject: Subject, collection: Collection) -> dict[str, Any]:
+    unknown = {Access.FILES: ["memory"], Access.STORAGE: ["memory", "entries"]}
+    hidden = dict.fromkeys(unknown.get(subject.access, ()))
+    indexes = [vars(index) | hidden for index in collection.indexes]
+    return describe_collection(collection) | {"indexes": indexes}
 
 
-def _integer(parameters: Parameters, name: str, default: int) -> int:
-    text = parameters.get(name, "") or str(default)
-    if not (text.isascii() and text.isdigit() and len(text) < 10):
-        raise InputError(f"{name} must be an integer from 0 to 999999999, got {text!r:.80}")
-    return int(text)
+def _queues(request: Request) -> Response:
+    names = visible_collections(request.permissions, request.db.list_queues())
+    return json_response(describe_queues(request.db, names))
 
 
-def _documents(db: VelocityDB, parameters: Parameters, permissions: Permissions) -> Response:
-    """List the documents that match a filter, with the query plan."""
-    name = parameters.get("collection", "")
-    permissions.require("/documents", Role.READ_ONLY, name)
-    collection = db.collection(name)
-    filter = load_fields(parameters.get("filter", "") or "{}")
-    sort = [each.strip() for each in parameters.get("sort", "").split(",") if each.strip()]
-    sort = sort or ([] if filter else ["_id"])
-    limit = min(_integer(parameters, "limit", 50), DOCUMENTS_MAX)
-    found = collection.find(filter, sort, limit, _integer(parameters, "offset", 0))
-    texts: list[str] = []
-    size = 0
-    for document in found:
-        texts.append(dump_json(with_metadata(document)))
-        size += len(texts[-1])
-        if size > BYTES_MAX:
-            break
-    metadata = {
-        "more": found.has_more or len(texts) < len(found.documents),
-        "plan": collection.explain(filter, sort, limit),
-    }
-    body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
-    return Response(200, JSON, body.encode())
-
-
-ROUTES: dict[str, Callable[[VelocityDB, Parameters, Permissions], Response]] = {
+ROUTES: dict[str, Callable[[Request], Response]] = {
     "/health": _health,
-    "/stats": _stats,
+    "/info": _info,
+    "/stats": lambda request: json_response(request.subject.figures()),
     "/metrics": _metrics,
-    "/calls": _calls,
-    "/slow-queries": _slow_queries,
+    "/calls": lambda request: json_response(request.subject.calls()),
+    "/slow-queries": lambda request: json_response(request.subject.slow_queries()),
+    "/history": _history,
     "/cluster": _cluster,
     "/collections": _collections,
     "/queues": _queues,
-    "/documents": _documents,
+    "/documents": queries.documents,
+    "/count": queries.count,
 }
+QUERIES = {"/collections", "/queues", "/documents", "/count"}  # these can take long
 # These serve roles that are limited to collections. The others require one on the entire database.
-_FOR_ANY_ROLE = {"/health", "/cluster", "/collections", "/queues", "/documents"}
+_FOR_ANY_ROLE = {"/health", "/info", "/cluster", *QUERIES}
+_STATUSES: dict[type[Exception], int] = {
+    **dict.fromkeys((InputError, QueryError, SchemaError), 400),
+    PermissionDeniedError: 403,
+    NotFoundError: 404,
+    MemoryLimitError: 422,
+    ConfigError: 501,
+    QueryTimeoutError: 504,
+}
 
 
-def respond(
-    db: VelocityDB, path: str, parameters: Parameters, permissions: Permissions
-) -> Response:
+def respond(request: Request) -> Response:
     """Handle a request for a path in ROUTES, and convert errors to error responses."""
     try:
-        if path not in _FOR_ANY_ROLE:
-            permissions.require(path, Role.READ_ONLY)
-        with hiding_names(permissions):
-            return ROUTES[path](db, parameters, permissions)
-    except PermissionDeniedError as error:
-        return error_response(403, str(error))
-    except NotFoundError as error:
-        return error_response(404, str(error))
-    except (InputError, QueryError, SchemaError) as error:
-        return error_response(400, str(error))
-    except ConfigError as error:
-        return error_response(501, str(error))
-
-
-def error_response(status: int, message: str) -> Response:
-    return Response(status, JSON, (json.dumps({"error": message}) + "\n").encode())
+        if request.path not in _FOR_ANY_ROLE:
+            request.permissions.require(request.path, Role.READ_ONLY)
+        with hiding_names(request.permissions):
+            return ROUTES[request.path](request)
+    except (VelocityError, InputError) as error:
+        statuses = (status for kind, status in _STATUSES.items() if isinstance(error, kind))
+        return error_response(next(statuses, 503), str(error))
+    except Exception:  # a dropped connection would look like an outage
+        logger.exception("web UI: a request for %s failed", request.path)
+        return error_response(500, "internal error. The server's log output has the details")

@@ -1,4 +1,4 @@
-"""The read-only HTTP server of `velocity serve --http`, built on the standard library.
+"""The read-only HTTP server of the web console, built on the standard library.
 
 Each connection has a thread and a timeout, and the number of connections is limited. A token is
 optional on a loopback address, unless the database has grants. Without one, the Host header must
@@ -13,36 +13,37 @@ import ipaddress
 import logging
 import socket
 import threading
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError, VelocityError
+from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
+from velocity.py.cli.web.assets import asset
 from velocity.py.cli.web.certificate import Certificate
-from velocity.py.cli.web.connections import Connections
+from velocity.py.cli.web.connections import Connections, HeaderReader, QuerySlots
 from velocity.py.cli.web.probes import PROBES, probe
-from velocity.py.cli.web.routes import ROUTES, Response, error_response, exposition, respond
+from velocity.py.cli.web.request import Request
+from velocity.py.cli.web.responses import Response, error_response
+from velocity.py.cli.web.routes import QUERIES, ROUTES, exposition, respond
+from velocity.py.cli.web.sampler import Sampler
+from velocity.py.cli.web.sources import Source
+from velocity.py.cli.web.subject import Access
 from velocity.py.config.access import Role
 from velocity.py.config.settings import Config
-from velocity.py.runtime.aliases import ALIASES
 from velocity.py.server.permissions import UNRESTRICTED, Permissions, authenticate
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
 
 TIMEOUT = 20.0  # seconds to receive a request or to send a response
-FILES = {
-    "/": ("page.html", "text/html; charset=utf-8"),
-    "/page.css": ("page.css", "text/css; charset=utf-8"),
-    "/page.js": ("page.js", "text/javascript; charset=utf-8"),
-}
 HEADERS = {
     "Cache-Control": "no-store",
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
-    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    "img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "
+    "frame-ancestors 'none'; require-trusted-types-for 'script'",
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
 }
@@ -92,11 +93,12 @@ class PageServer:
         )
         self._thread.start()
 
-    def attach(self, db: VelocityDB) -> None:
-        """Serve the database, which has been opened."""
-        if self._certificate_path:
-            db._backend.admin.monitor_certificate(self._certificate_path)
-        self._server.db = db
+    def attach(self, db: VelocityDB | Source) -> None:
+        """Serve the database, which has been opened, and begin to record its history."""
+        source = db if isinstance(db, Source) else Source(db)
+        if self._certificate_path and source.subject.access is Access.PROCESS:
+            source.subject.db._backend.admin.monitor_certificate(self._certificate_path)
+        self._server.sampler = Sampler(source)
 
     def add_metrics(self, collector: Any) -> None:
         """Add a Prometheus collector to those of the database."""
@@ -113,7 +115,11 @@ class PageServer:
         self.close()
 
     def close(self) -> None:
+        if self._server.sampler is not None:
+            self._server.sampler.close()
         self._server.connections.close()
+        with suppress(OSError):  # on Linux, this wakes the accepting thread before its next poll
+            self._server.socket.shutdown(socket.SHUT_RDWR)
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
@@ -122,19 +128,19 @@ class PageServer:
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
     block_on_close = False  # browsers keep idle connections open
-    request_queue_size = 128  # clients that wait for a slot
+    request_queue_size = socket.SOMAXCONN  # a burst of connections must not displace a probe
 
     def __init__(
         self, config: Config, address: Address, token: str | None, certificate: Certificate | None
     ) -> None:
         self.config, self.token, self.certificate = config, token, certificate
-        self.db: VelocityDB | None = None
+        self.sampler: Sampler | None = None
         self.stopping = False
         self.collectors: list[Any] = []
         self.requires_token = token is not None or config.access is not None
         self.host = address.host
         self.address_family = address.family
-        self.connections = Connections()
+        self.connections, self.queries = Connections(), QuerySlots()
         super().__init__((address.host, address.port), _Handler)
 
     def server_bind(self) -> None:
@@ -168,9 +174,21 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True  # headers and body are separate writes
     server: _Server
 
+    def parse_request(self) -> bool:
+        file: Any = self.rfile
+        self.rfile = HeaderReader(file)  # type: ignore[assignment]
+        try:
+            return super().parse_request()
+        finally:
+            self.rfile = file
+
     def do_GET(self) -> None:
-        with self.server.connections.busy(self.connection):
-            self._send(self._response(), body=self.command == "GET")
+        connections = self.server.connections
+        with connections.busy(self.connection):
+            response = self._response()
+        connections.sending(self.connection, len(response.body))
+        self._send(response, body=self.command == "GET")
+        connections.sending(self.connection, 0)
 
     do_HEAD = do_GET
 
@@ -178,14 +196,10 @@ class _Handler(BaseHTTPRequestHandler):
         if not self._has_trusted_host():
             return error_response(403, "the Host header must be localhost or a loopback address")
         url = urlsplit(self.path)
-        if url.path in FILES:
-            name, kind = FILES[url.path]
-            content = Path(__file__).with_name(name).read_bytes()
-            if url.path == "/":  # the page hides the aliases in the JSON
-                content = content.replace(b"{aliases}", " ".join(ALIASES.values()).encode())
-            return Response(200, kind, content)
+        if (file := asset(url.path)) is not None:
+            return file
         if url.path in PROBES:
-            return probe(self.server.db, url.path, self.server.stopping)
+            return probe(self.server.sampler, url.path, self.server.stopping)
         if url.path not in ROUTES:
             paths = [*ROUTES, *PROBES]
             hint = did_you_mean(url.path, paths) or f". Available paths: /, {', '.join(paths)}"
@@ -196,16 +210,17 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(
                 401, "missing or invalid token. Send the header Authorization: Bearer TOKEN"
             )
-        if self.server.db is None:
+        if (sampler := self.server.sampler) is None:
             return error_response(503, "the database is not open yet")
-        try:
-            values = dict(parse_qsl(url.query, keep_blank_values=True))
-            response = respond(self.server.db, url.path, values, permissions)
-            if url.path == "/metrics" and response.status == 200:
-                return response._replace(body=response.body + exposition(self.server.collectors))
-            return response
-        except VelocityError as error:
-            return error_response(503, str(error))
+        values = dict(parse_qsl(url.query, keep_blank_values=True))
+        request = Request(url.path, values, permissions, sampler, sampler.source.subject)
+        if url.path in QUERIES:
+            with self.server.queries.slot() as may_run:
+                return respond(request) if may_run else error_response(503, "too many queries")
+        response = respond(request)
+        if url.path == "/metrics" and response.status == 200:
+            return response._replace(body=response.body + exposition(self.server.collectors))
+        return response
 
     def _has_trusted_host(self) -> bool:
         """Return whether the Host header rules out DNS rebinding."""
@@ -254,8 +269,6 @@ class _Handler(BaseHTTPRequestHandler):
         }
         if response.status == 401:
             headers["WWW-Authenticate"] = "Bearer"
-        if self.server.connections.contended:
-            headers["Connection"] = "close"
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()

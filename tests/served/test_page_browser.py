@@ -1,0 +1,354 @@
+"""The web console in Chromium. The tests share one browser, and use the keyboard as a user would."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+from datetime import datetime, timezone
+from urllib.parse import quote, urlencode
+
+import pytest
+
+import velocity
+from support.access import hashed
+from support.browser import CHROMIUM, Browser
+from support.console import attached, console, fetch
+from support.queues import HOUR
+from support.waiting import DEADLINE, eventually
+from velocity import Grant
+from velocity.py.cli.web import queries, sampler
+
+pytestmark = pytest.mark.skipif(
+    CHROMIUM is None and not os.environ.get("VELOCITY_REQUIRE_CHROMIUM"), reason="needs Chromium"
+)
+
+HOSTILE = '<img src=x onerror="caught()">'
+ODD_NAME = "<b>a/b?c=%d#&"
+BIG = 1234567890123456789
+# Each value, with its text and its type in the console. JavaScript would reorder "2" and "1".
+VALUES = {
+    "big": (BIG, str(BIG), "integer"),
+    "2": (-(2**63), str(-(2**63)), "integer"),
+    "1": (1.0, "1.0", "float"),
+    "zero": (-0.0, "-0.0", "float"),
+    "huge": (1e22, "1e+22", "float"),
+    "nan": (math.nan, "NaN", "float"),
+    "infinite": (-math.inf, "-Infinity", "float"),
+    "digits": ("1", '"1"', "string"),
+    "escapes": ('\\"\n\u202e', r'"\\\"\n\u202e"', "string"),
+    "raw": (b"\0\xff", "base64:AP8=", "bytes"),
+    "time": (datetime(2020, 1, 2, 3, 4, 5, 6, timezone.utc), "2020-01-02T03:04:05.000006+00:00", "datetime"),
+    "__proto__": ({"constructor": [BIG, None]}, f"{{constructor: [{BIG}, null]}}", "object"),
+    "lookalike": ({"$time": "no"}, '{$time: "no"}', "object"),
+    "nothing": (None, "null", "null"),
+}  # fmt: skip
+IDS = ".grid tbody th"
+FOCUSED = "document.activeElement.querySelector('.name').textContent"
+
+
+@pytest.fixture(scope="module")
+def chromium(tmp_path_factory):
+    with Browser(tmp_path_factory.mktemp("chromium")) as browser:
+        yield browser
+
+
+@pytest.fixture
+def browser(chromium):
+    chromium.show(1200, 900)
+    yield chromium
+    chromium.open("about:blank")
+    problems, chromium.problems = chromium.problems, []
+    assert problems == []
+
+
+@pytest.fixture(scope="module")
+def db():
+    with velocity.open(slow_query=0) as db:
+        users = db.create_collection("users")
+        users.create_index("n")
+        users.put_many(
+            (f"u{n:03}", {"n": n, "tags": {"list": list(range(150))}}) for n in range(120)
+        )
+        values = db.create_collection("values")
+        values.put(str(BIG), {name: value for name, (value, *_) in VALUES.items()})
+        values.create_index("big", where={"big": {"$gte": BIG}})
+        odd = db.create_collection(ODD_NAME, {"fields": {HOSTILE: {"type": "string"}}})
+        odd.put(HOSTILE, {HOSTILE: HOSTILE, "nested": {HOSTILE: [HOSTILE]}})
+        odd.create_index("nested", name=HOSTILE, where={"x": HOSTILE})
+        db.create_collection("empty")
+        jobs = db.queue("<i>jobs", lease=HOUR)
+        jobs.put_many(range(3))
+        jobs.claim().fail()
+        db.queue("broken").jobs.put("x", {"state": "ready"})
+        yield db
+
+
+@pytest.fixture(scope="module")
+def url(db):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sampler, "INTERVAL", 0.05)
+        with console(db) as page:
+            yield page.url
+
+
+def data(url, collection, **parameters):
+    return f"{url}#/data?{urlencode({'collection': collection, **parameters})}"
+
+
+def refresh(browser):
+    browser.ask("document.dispatchEvent(new Event('visibilitychange'))")
+
+
+def activate(browser, text):
+    browser.tab_to(text)
+    browser.press("Enter")
+
+
+def enter(browser, field, text):
+    browser.tab_to(field)  # which selects its text
+    browser.type(text)
+    browser.press("Enter")
+
+
+def test_values_are_exact(browser, url):
+    browser.open(f"{url}#values")  # the form of links in earlier releases
+    browser.until_text(IDS, str(BIG))
+    texts, types = ([each[at] for each in VALUES.values()] for at in (1, 2))
+    assert browser.texts(".grid thead th") == ["_id", *VALUES]
+    assert browser.texts(".grid td") == texts
+    activate(browser, "Tree")
+    browser.until_text(".tree", "big:")
+    assert browser.texts(".tree ul .value") == texts
+    assert [each.split(",")[0] for each in browser.texts(".tree ul .remark")] == types
+    activate(browser, "JSON")
+    browser.until_text("pre", "big")
+    sent = fetch(url, "documents", collection="values")["documents"]
+    assert json.dumps(json.loads(browser.texts("pre")[0])) == json.dumps(sent)
+    for number, matches in ((BIG + 1, "0 of 0 documents"), (BIG, "1–1 of 1 document ")):
+        enter(browser, "filter", json.dumps({"big": number}))
+        browser.until_text("#matches", matches)
+    activate(browser, "Indexes")
+    browser.until_text("td", f"{{big: {{$gte: {BIG}}}}}")
+    counter = browser.ask(
+        "Promise.all([import('./json.js'), import('./format.js')]).then(([json, format]) => "
+        f"format.count(json.plain(json.parse('{BIG}'))))"
+    )
+    assert counter == f"{BIG:,}"
+
+
+@pytest.mark.slow
+def test_queries_by_keyboard_and_in_the_address(browser, url):
+    def shows(matches, first):
+        browser.until_text("#matches", matches)
+        browser.until(f"document.querySelector('{IDS}')?.textContent === '{first}'")
+
+    browser.open(url)
+    browser.until_text("#health", "Healthy")
+    activate(browser, "Data")
+    browser.until_text("td a", "users")
+    activate(browser, "users")
+    shows("1–50 of 120 documents", "u000")
+    enter(browser, "filter", '{"n": {"$gte": 60}}')
+    shows("1–50 of 60 documents", "u060")
+    enter(browser, "sort", "-n")
+    shows("1–50 of 60 documents", "u119")
+    browser.until_text("#plan summary", "Index scan on n_1")
+    activate(browser, "Next")
+    shows("51–60 of 60 documents", "u069")
+    assert browser.ask("document.activeElement.matches(':focus-visible[aria-disabled]')")
+    assert browser.ask("getComputedStyle(document.activeElement).outlineStyle") == "solid"
+    address = browser.ask("location.href")
+    assert address == data(url, "users", filter='{"n": {"$gte": 60}}', sort="-n", page=2)
+    browser.ask("history.back()")
+    shows("1–50 of 60 documents", "u119")
+    browser.ask("history.forward()")
+    shows("51–60 of 60 documents", "u069")
+    browser.open(address)
+    shows("51–60 of 60 documents", "u069")
+    assert browser.ask("document.getElementById('sort').value") == "-n"
+    activate(browser, "n")  # the column
+    shows("1–50 of 60 documents", "u060")
+    assert browser.ask("document.activeElement.parentNode.ariaSort") == "ascending"
+
+
+@pytest.mark.slow
+def test_the_tree_and_the_dialog_by_keyboard(browser, url):
+    browser.open(data(url, "users", filter='{"n": 3}'))
+    browser.until_text(IDS, "u003")
+    activate(browser, "u003")
+    browser.tab_to("u003 ")
+    steps = [
+        ("ArrowRight", "n:"), ("ArrowDown", "tags:"), ("ArrowRight", "tags:"), ("End", "list:"),
+        ("Enter", "list:"), ("ArrowDown", "0:"), ("ArrowLeft", "list:"),
+    ]  # fmt: skip
+    for key, name in steps:
+        browser.press(key)
+        assert browser.ask(FOCUSED) == name
+    browser.press("End")
+    browser.press("Enter")  # shows more
+    assert browser.ask(FOCUSED) == "100:"
+    browser.press("Escape")
+    browser.until("!document.querySelector('dialog') && document.activeElement.matches('.link')")
+
+
+def test_hostile_text_stays_text(browser, url, db):
+    browser.open(f"{url}#{quote(ODD_NAME, safe='')}")
+    browser.until_text("h2", ODD_NAME)
+    db[ODD_NAME].find({"nested": HOSTILE})
+    query = {"filter": json.dumps({"nested": {"$ne": HOSTILE}})}
+    for address, selector, text in (
+        (f"{url}#/constructor?range=__proto__", "td code", "<img"),  # the slow queries
+        (data(url, ODD_NAME, **query), ".grid td", "<img"),
+        (data(url, ODD_NAME, view="tree"), ".tree", "<img"),
+        (data(url, ODD_NAME, view="json"), "pre", "<img"),
+        (data(url, ODD_NAME, tab="indexes"), "td strong", "<img"),
+        (data(url, ODD_NAME, tab="schema"), "pre", "<img"),
+        (data(url, HOSTILE), "[role=alert]", "<img"),
+        (f"{url}#/queues", "td a", "<i>jobs"),
+        (f"{url}#/data", "td a", ODD_NAME),
+    ):
+        browser.ask(f"location.href = {json.dumps(address)}")
+        browser.until_text(selector, text)
+        assert browser.ask("document.querySelectorAll('main :is(img, b, i)').length") == 0
+    foreign = "performance.getEntries().filter((e) => /^http/.test(e.name)).map((e) => e.name)"
+    assert all(name.startswith(url) for name in browser.ask(foreign))
+
+
+@pytest.mark.slow
+def test_empty_and_error_states(browser, url):
+    browser.open(f"{url}#/cluster")
+    browser.until_text(".empty", "not a cluster node")
+    for address, text in (
+        (data(url, "empty"), "This collection is empty"),
+        (data(url, "users", filter='{"n": -1}'), "No matching documents"),
+        (data(url, "users", page=9), "past the end"),
+        (data(url, "users", filter="{n"), "invalid JSON"),
+        (data(url, "user"), "does not exist"),
+        (f"{url}#100%", "'100%' does not exist"),
+    ):
+        browser.ask(f"location.href = {json.dumps(address)}")
+        browser.until_text("#documents", text)
+
+
+@pytest.mark.slow
+def test_large_documents_are_loaded_in_parts(browser, url, monkeypatch):
+    monkeypatch.setattr(queries, "BYTES_MAX", 20_000)
+    browser.open(data(url, "users"))
+    browser.until_text("#documents", "loaded in parts")
+    first = len(browser.texts(IDS))
+    browser.ask("document.querySelector('#documents .notice button').click()")
+    browser.until(f"document.querySelectorAll('{IDS}').length > {first}")
+    ids = browser.texts(IDS)
+    assert ids == [f"u{n:03}" for n in range(len(ids))]
+
+
+@pytest.mark.slow
+def test_the_header_and_the_readout_of_a_chart(browser, url, db):
+    eventually(lambda: len(fetch(url, "history")["points"]) > 1)
+    browser.open(url)
+    browser.until_text(".chart .axes", ":")
+    assert browser.texts("h1") == ["In-memory database"]
+    assert browser.texts("#facts dt") == ["Version", "Mode", "Uptime"]
+    assert browser.texts("#facts dd")[:2] == [velocity.__version__, "memory-only"]
+    browser.tab_to("Documents, in all")
+    browser.press("Home")
+    assert browser.ask("document.activeElement.ariaValueNow") == "0"
+    browser.press("ArrowRight")
+    assert browser.ask("document.activeElement.ariaValueNow") != "0"
+    total = f"Documents {db.stats().documents}"
+    assert browser.texts(".readout li") == [total]
+    assert browser.ask("document.activeElement.ariaValueText").endswith(total)
+    browser.press("Escape")
+    assert browser.texts(".readout") == []
+    x, y = browser.ask("(({x, y}) => [x, y])(document.activeElement.getBoundingClientRect())")
+    browser.call("Input.dispatchMouseEvent", type="mouseMoved", x=x + 200, y=y + 50)
+    browser.until_text(".readout li", total)
+    browser.call("Input.dispatchMouseEvent", type="mouseMoved", x=0, y=0)
+
+
+@pytest.mark.slow
+def test_queues(browser, url):
+    browser.open(f"{url}#/queues")
+    browser.until_text("td", "a document in the queue is not a valid job")
+    assert browser.texts("tbody tr:first-child td")[:6] == ["<i>jobs", "0", "2", "0", "0", "1"]
+
+
+@pytest.mark.slow
+def test_every_view_fits_a_phone_and_names_its_controls(browser, url):
+    background = "getComputedStyle(document.body).backgroundColor"
+    browser.open(url)
+    light = browser.ask(background)
+    browser.show(360, 700, "dark")
+    browser.until(f"{background} !== '{light}'")
+    for address, selector, text in (
+        (f"{url}#/overview", ".chart .axes", ":"),
+        (f"{url}#/queues", "td", "broken"),
+        (data(url, "values"), ".grid", "big"),
+        (data(url, ODD_NAME, view="tree"), ".tree", "nested"),
+    ):
+        browser.ask(f"location.href = {json.dumps(address)}")
+        browser.until_text(selector, text)
+        assert browser.ask("document.documentElement.scrollWidth") == 360
+        roles = {"link", "button", "textbox", "searchbox", "slider", "tree", "table", "navigation"}
+        nodes = browser.call("Accessibility.getFullAXTree")["nodes"]
+        controls = [node for node in nodes if node.get("role", {}).get("value") in roles]
+        assert controls and [node for node in controls if not node["name"]["value"]] == []
+
+
+@pytest.mark.slow
+def test_signing_in_with_a_limited_role(browser):
+    grant = Grant("read-only", token_hashes=[hashed("gehëim")], collections=["jobs"])
+    with velocity.open(access=[grant]) as db, console(db) as page:
+        for name in ("jobs", "secrets"):
+            db.create_collection(name)
+        browser.open(page.url)
+        for token, selector, text in (
+            ("guess", "#token-error", "Invalid"),
+            ("gehëim", ".notice", "role"),
+        ):
+            browser.until("document.activeElement.id === 'token'")
+            browser.ask("document.activeElement.select()")
+            browser.type(token)
+            browser.press("Enter")
+            browser.until_text(selector, text)
+        activate(browser, "Data")
+        browser.until_text("td a", "jobs")
+        assert "secrets" not in browser.ask("document.body.textContent")
+        assert browser.texts("#health") == ["Healthy"]
+    refresh(browser)
+    browser.until_text("#outage", "not responding")
+    browser.until_text("#health", "Disconnected")
+
+
+@pytest.mark.slow
+def test_a_read_only_server_hides_the_aliases_of_its_checks(browser, tmp_path):
+    velocity.open(tmp_path).close()
+    with velocity.open(tmp_path, read_only=True) as reader, console(reader) as page:
+        browser.open(page.url)
+        browser.until_text("td", "replica_lag")
+        assert "following" not in browser.texts("td code")
+
+
+@pytest.mark.slow
+def test_a_cluster_through_a_failover(browser, tmp_path):
+    pytest.importorskip("pysyncobj")
+    from support.cluster.clusters import Cluster
+
+    with Cluster(tmp_path, timeout=DEADLINE) as cluster:
+        cluster.nodes["n1"].create_collection("users", consistency="strong").put("a", {"n": BIG})
+        first = eventually(cluster.nodes["n1"].cluster.leader)
+        with attached(cluster.addresses[first], "--timeout=2") as url:
+            browser.open(f"{url}#/cluster")
+            browser.until_text(".tiles", "3 of 3")
+            browser.until_text("td .badge", "leader")
+            assert sorted(browser.texts("td strong")) == ["n1", "n2", "n3"]
+            assert cluster.nodes["n1"].stats().extra["writes"] > 0  # which the chart shows
+            cluster.stop(first)
+            eventually(lambda: fetch(url, "info")["node"] != first, every=0.1)
+            refresh(browser)
+            browser.until_text(".tiles", "2 of 3")
+            browser.until_text("#health", "with warnings")
+            browser.until("document.querySelector('.chart .restart') !== null")
+            browser.open(f"{url}#users")
+            browser.until_text(".grid td", str(BIG))

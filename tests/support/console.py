@@ -1,0 +1,50 @@
+"""The web console's server in this process, and requests to it."""
+
+from __future__ import annotations
+
+import json
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
+from urllib.parse import urlencode, urlsplit
+
+from support.waiting import DEADLINE, attempts
+from velocity import Config, UnavailableError
+from velocity.py.cli.common.options import resolve_place
+from velocity.py.cli.program import make_parser
+from velocity.py.cli.web.server import PageServer
+from velocity.py.cli.web.sources import AttachedSource
+from velocity.py.wire.addresses import address_of
+
+
+def console(db):
+    return PageServer(db, address_of("127.0.0.1:0"))
+
+
+@contextmanager
+def attached(*arguments):
+    """Yield the URL of a console that is attached as by `velocity ui` with these arguments."""
+    options = make_parser().parse_args(["ui", *map(str, arguments)])
+    resolve_place(options)
+    for _ in attempts():
+        with suppress(UnavailableError):  # a short --timeout
+            source = AttachedSource(options)
+            break
+    with closing(source), console(Config()) as page:
+        page.attach(source)
+        yield page.url
+
+
+def request(url, path, token=None, **parameters):
+    """Return the status and the JSON of the response."""
+    headers = {"Authorization": f"Bearer {token}"} if token else {}
+    with closing(HTTPConnection(urlsplit(url).netloc, timeout=DEADLINE)) as connection:
+        connection.request("GET", f"/{path}?{urlencode(parameters)}", headers=headers)
+        response = connection.getresponse()
+        return response.status, json.load(response)
+
+
+def fetch(url, path, token=None, **parameters):
+    """Return the JSON of a response that must succeed."""
+    status, body = request(url, path, token, **parameters)
+    assert status == 200, body
+    return body

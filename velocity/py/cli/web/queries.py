@@ -1,0 +1,77 @@
+"""The endpoints that query a collection, within limits of time and size."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.errors import MemoryLimitError, QueryTimeoutError
+from velocity._core.limits import Limits
+from velocity.py.api.collection import Collection
+from velocity.py.cli.common.json_text import dump_json, load_fields
+from velocity.py.cli.data.documents import with_metadata
+from velocity.py.cli.web.request import Request
+from velocity.py.cli.web.responses import JSON, Response, json_response
+from velocity.py.cli.web.subject import Access
+from velocity.py.config.access import Role
+
+DOCUMENTS_MAX = 200  # per response
+BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
+SECONDS_MAX = 10.0  # per query
+MEMORY_MAX = 256 << 20  # bytes per sort
+
+
+def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
+    name = request.parameters.get("collection", "")
+    request.permissions.require(request.path, Role.READ_ONLY, name)
+    collection = request.db.collection(name)
+    return collection, load_fields(request.parameters.get("filter", "") or "{}", "the filter")
+
+
+def _limits(request: Request) -> Limits:
+    """The database's own limits apply if they are lower."""
+    config = request.db.config
+    return Limits(
+        min(config.query_timeout or SECONDS_MAX, SECONDS_MAX),
+        memory=min(int(config.query_memory or MEMORY_MAX), MEMORY_MAX),
+        remedy="Narrow the filter, or add an index",
+    )
+
+
+def count(request: Request) -> Response:
+    collection, filter = _query(request)
+    return json_response({"count": _limits(request).run(collection.count, filter)})
+
+
+def documents(request: Request) -> Response:
+    """List the documents that match a filter, with the query plan."""
+    collection, filter = _query(request)
+    sort = [each.strip() for each in request.parameters.get("sort", "").split(",") if each.strip()]
+    # Without a sort, MongoDB's shards may return each page in another order.
+    sort = sort or ([] if filter and request.subject.access is not Access.STORAGE else ["_id"])
+    limit = min(request.integer("limit", 50), DOCUMENTS_MAX)
+    query = filter, sort, limit, request.integer("offset", 0)
+    began = time.perf_counter()
+    texts, more = _limits(request).run(_page, collection, *query)
+    metadata: dict[str, Any] = {"more": more, "seconds": time.perf_counter() - began, "plan": None}
+    if request.db.capabilities.explain:
+        with suppress(QueryTimeoutError, MemoryLimitError):  # it runs the query again
+            metadata["plan"] = _limits(request).run(collection.explain, *query)
+    body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
+    return Response(200, JSON, body.encode())
+
+
+def _page(
+    collection: Collection, filter: dict[str, Any], sort: list[str], limit: int, offset: int
+) -> tuple[list[str], bool]:
+    """Return documents as JSON, and whether more follow."""
+    texts: list[str] = []
+    size = 0
+    with collection.cursor(filter, sort, limit + 1, offset) as found:
+        for document in found:
+            if len(texts) == limit or size > BYTES_MAX:
+                return texts, True
+            texts.append(dump_json(with_metadata(document)))
+            size += len(texts[-1])
+    return texts, False

@@ -1,0 +1,56 @@
+// Shows the values of documents. The server wraps the types that JSON lacks, as in {"$time": ...}.
+
+import {el} from "./dom.js";
+import {Numeral, quote} from "./json.js";
+
+const PREVIEW = 160;  // characters
+const FLOATS = {nan: "NaN", inf: "Infinity", "-inf": "-Infinity"};
+
+/** Returns a value's `type`, with the `entries` of a container or the `text` of anything else. */
+export function inspect(value) {
+  if (value === null) return {type: "null", text: "null"};
+  if (typeof value === "boolean") return {type: "boolean", text: String(value)};
+  if (typeof value === "string") return {type: "string", text: quote(value)};
+  if (value instanceof Numeral) {
+    return {type: value.isInteger ? "integer" : "float", text: value.text};
+  }
+  if (Array.isArray(value)) return {type: "array", entries: [...value.entries()]};
+  const [name, inner] = value.size === 1 ? [...value][0] : [];
+  switch (name) {
+    case "$time": return {type: "datetime", text: inner};
+    case "$float": return {type: "float", text: FLOATS[inner]};
+    case "$bytes": return {type: "bytes", text: `base64:${inner}`};
+    case "$object": return {type: "object", entries: [...inner]};
+    default: return {type: "object", entries: [...value]};
+  }
+}
+
+/** Returns a name or an id, quoted if it would be unclear otherwise. */
+export function label(name) {
+  const quoted = quote(name);
+  return name && name === name.trim() && quoted.length === name.length + 2 ? name : quoted;
+}
+
+export const shortened = (text, length) =>
+  text.length > length ? `${text.slice(0, length).replace(/[\ud800-\udbff]$/, "")}…` : text;
+
+/** Returns a value as one line of about `room` characters. Numbers are never cut. */
+function line({type, text, entries}, room) {
+  if (!entries) return ["string", "bytes"].includes(type) ? shortened(text, room) : text;
+  let items = "";
+  for (const [key, each] of entries) {
+    if (items) items += ", ";
+    if (items.length >= room) {
+      items += "…";
+      break;
+    }
+    if (type === "object") items += `${shortened(label(key), PREVIEW)}: `;
+    items += line(inspect(each), Math.max(room - items.length, 0));
+  }
+  return type === "object" ? `{${items}}` : `[${items}]`;
+}
+
+export const typed = (type, text) => el("span", {class: `value ${type}`}, text);
+
+/** Returns an element with the start of an inspected value. */
+export const preview = (inspected) => typed(inspected.type, line(inspected, PREVIEW));
