@@ -123,6 +123,7 @@ nav:
       - operations/durability.md
       - operations/backup.md
       - operations/monitoring.md
+      - operations/web-console.md
       - operations/server.md
       - Clusters:
           - operations/clustering.md

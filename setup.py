@@ -147,6 +147,7 @@ def metadata():
     urls = {}
     if repository := os.environ.get("VELOCITY_REPOSITORY"):
         files = f"{repository}/blob/main"
+        readme = re.sub(r"\]\((docs/\S+\.png)\)", rf"]({repository}/raw/main/\1)", readme)
         readme = re.sub(r"\]\((?!https?:|#)", f"]({files}/", readme)
         urls = {
             "Repository": repository,
