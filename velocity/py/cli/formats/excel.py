@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import shlex
 from collections.abc import Iterator
 from functools import cache
 from typing import IO, Any
@@ -12,7 +13,7 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats import sheets
 from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.number_formats import NumberFormat
-from velocity.py.cli.formats.options import ReadOptions, null_advice
+from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.streams import missing_library
 from velocity.py.cli.formats.tables import not_found
 from velocity.py.cli.formats.workbooks import Cell, Range, Workbook, reporting_corruption
@@ -115,8 +116,8 @@ class _Values:
             return self._format(style).shown(from_ISO8601(text))
         elif kind == "e":
             self._notes.add(
-                f"the error value {text!r:.20}, as in {_name(row, column)}, is imported as a "
-                f"string{null_advice(text)}",
+                f"the error value {text!r:.20}, as in {_name(row, column)}, is a string unless "
+                f"you pass --null {shlex.quote(text[:20])}",
                 text,
             )
         return text

@@ -47,7 +47,12 @@ def documents(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int
         line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
         problem = str(error.problem).partition("\n")[0]
         raise CorruptInputError(f"invalid YAML: {problem}{line}") from None
-    except (yaml.YAMLError, ValueError, OverflowError, AssertionError) as error:  # as for %YAML 1.3
+    except (
+        yaml.error.YAMLError,
+        ValueError,
+        OverflowError,
+        AssertionError,
+    ) as error:  # as for %YAML 1.3
         problem = str(error).partition("\n")[0]
         raise CorruptInputError(f"invalid YAML: {problem}") from None
 
