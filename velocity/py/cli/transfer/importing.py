@@ -71,6 +71,7 @@ def add_commands(commands: Any) -> None:
         ],
         "Files written by other programs require --collection, and --id-field or --auto-id.",
     )
+    parser.usage = "%(prog)s [-h] [-d DIR] [-c COLLECTION] [--OPTION ...] [file]"
     add_database(parser)
     add_json(parser)
     add_arguments(parser)
