@@ -38,6 +38,7 @@ def pages_with(*languages):
 
 
 @pytest.mark.parametrize("page", pages_with("python", "console"))
+@pytest.mark.filterwarnings("error::velocity.UsageWarning")
 def test_examples_run_twice(page, tmp_path, monkeypatch):
     if page in NEEDED:
         pytest.importorskip(NEEDED[page])

@@ -55,7 +55,6 @@ def memory():
         yield db
 
 
-@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")  # for dotted names
 @pytest.mark.unsampled
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))]

@@ -74,7 +74,7 @@ def outdated(handle):
 
     def reset():
         definitions._cache[known.number] = known
-        definitions._confirmed[known.number] = definitions._read_at[known.number] = time.time()
+        definitions._read_at[known.number] = time.time()
         return handle
 
     return reset
@@ -156,6 +156,17 @@ def test_without_the_validator_an_old_handle_escapes_a_new_schema(db, other, mon
     new.evolve(STRICT)
     old().put("a", {"n": "one"})
     assert contents(new) == {"a": {"n": "one"}}
+
+
+def test_another_clients_old_handle_cannot_write_after_a_rename(db, other):
+    db.create_collection("c").put("a", {"n": 1})
+    old = outdated(other["c"])
+    db.rename_collection("c", "d")
+    db.create_collection("c")
+    for write in WRITES.values():
+        with pytest.raises(NotFoundError):
+            write(old(), 2)
+    assert [each.to_dict() for each in db["d"].values()] == [{"n": 1}] and len(other["c"]) == 0
 
 
 def test_an_old_handle_is_free_of_a_removed_schema_and_index(db, other):

@@ -27,7 +27,7 @@ HABITS = [
 ]
 COLLECTION_HABITS = [
     ("add_many", ([{}, {"_id": "ann"}],), {}, "insert_many"),
-    ("update_where", ({}, DOTTED), {}, r"\$set"),
+    ("update_where", ({},), {"fields": DOTTED}, r"\$set"),
     ("find_one_and_update", ({}, DOTTED), {}, r"\$set"),
 ]
 CORRECT = [

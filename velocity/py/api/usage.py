@@ -27,7 +27,7 @@ _CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
     "find_one": (1, None, partial(check_positional_sort, "find_one")),
     "find_one_and_update": (1, "update", check_update),
     "update": (1, "fields", check_update),
-    "update_where": (1, "update", check_update),
+    "update_where": (1, "fields", check_update),
 }
 
 
