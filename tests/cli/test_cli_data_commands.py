@@ -1,4 +1,4 @@
-"""index, update, search and watch, on a directory and through a server."""
+"""index, rename, update, search and watch, on a directory and through a server."""
 
 from __future__ import annotations
 
@@ -68,6 +68,13 @@ def test_indexes(run):
         (["age", "-name"], False),
         (["-tags"], True),
     ]
+
+
+def test_rename(run):
+    assert "already exists" in run("rename", "users", "articles", code=2)
+    assert run("rename", "users", "people") == ""
+    assert (run("collections"), run("count", "people")) == ("articles\npeople\n", "3\n")
+    assert "'users' does not exist" in run("rename", "users", "others", code=1)
 
 
 def test_update(run):

@@ -13,7 +13,8 @@ from velocity.py.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
 WITHOUT_JSON = {
-    "cluster", "colonyos", "completion", "delete", "drop", "export", "index", "queue", "shell",
+    "cluster", "colonyos", "completion", "delete", "drop", "export", "index", "queue", "rename",
+    "shell",
 }  # fmt: skip
 
 PRINTING = {

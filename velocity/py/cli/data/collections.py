@@ -1,4 +1,4 @@
-"""The commands collections and drop."""
+"""The commands collections, rename and drop."""
 
 from __future__ import annotations
 
@@ -21,6 +21,18 @@ def add_commands(commands: Any) -> None:
     )
     add_database(parser)
     add_json(parser, "output one JSON line per collection, with its schema and indexes")
+
+    parser = add_command(
+        commands,
+        "rename",
+        run_rename,
+        "rename a collection",
+        ["rename -d shop users customers"],
+        "The documents and indexes are not copied. The new name must not be in use.",
+    )
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument("new_name", help="new name of the collection")
 
     parser = add_command(
         commands,
@@ -72,6 +84,12 @@ def describe_collection(collection: Collection) -> dict[str, Any]:
         ],
         "schema": None if schema is None else schema.to_dict(),
     }
+
+
+def run_rename(options: argparse.Namespace) -> int:
+    with open_for_writing(options) as db:
+        db.rename_collection(collection_of(db, options.collection).name, options.new_name)
+    return 0
 
 
 def run_drop(options: argparse.Namespace) -> int:

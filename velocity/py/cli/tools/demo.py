@@ -16,8 +16,6 @@ from velocity.py.cli.common.options import (
     add_mode,
     check_minimum,
 )
-from velocity.py.demo.jobs import TraceError
-from velocity.py.demo.scheduler import Demo
 
 JOBS, WORKERS = 100_000, 4
 
@@ -55,6 +53,9 @@ def add_commands(commands: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
+    from velocity.py.demo.jobs import TraceError  # these are slow to import
+    from velocity.py.demo.scheduler import Demo
+
     check_minimum("--workers", options.workers, 1)
     if options.jobs is not None:
         check_minimum("--jobs", options.jobs, 2)
