@@ -21,6 +21,7 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity.py.cli import main
 from velocity.py.cli.admin import top
+from velocity.py.cli.common import database
 
 TLS = "--tls-ca certs/ca.pem --tls-cert certs/n1.pem --tls-key certs/n1.key"
 NODE = "serve --node-id n1 --listen 127.0.0.1:PORT"
@@ -33,6 +34,7 @@ GRANTS = "".join(
 @pytest.fixture(autouse=True)
 def directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(database, "TIMEOUT", DEADLINE)
     monkeypatch.setenv("PYTHONPATH", str(Path(velocity.__file__).parents[1]))
     monkeypatch.delenv("VELOCITY_TOKEN", raising=False)
 

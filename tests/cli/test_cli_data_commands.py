@@ -32,7 +32,8 @@ def place(request, tmp_path):
             (id, {"title": title}) for id, title in titles.items()
         )
         if request.param == "server":
-            yield ["--connect", *stack.enter_context(velocity.serve(db, "127.0.0.1:0")).addresses]
+            server = stack.enter_context(velocity.serve(db, "127.0.0.1:0"))
+            yield ["--connect", *server.addresses, f"--timeout={DEADLINE}"]
         else:
             db.close()
             yield ["-d", str(tmp_path / "data")]

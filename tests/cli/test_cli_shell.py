@@ -114,7 +114,7 @@ def test_an_unclosed_string_ends_with_its_line_and_an_unclosed_value_is_reported
 def test_the_database_can_be_an_address(piped, capsys):
     with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
         commands = "put c a {n: 1}\nupdate c a {$inc: {n: 1}}\nindex create c n\nindex drop c n_1\n"
-        assert piped(commands, *server.addresses) == (0, "1\n2\nn_1\n", "")
+        assert piped(commands, *server.addresses, f"--timeout={DEADLINE}") == (0, "1\n2\nn_1\n", "")
         assert (db["c"]["a"]["n"], db["c"].indexes) == (2, [])
     with pytest.raises(SystemExit):
         main(["-d", "one", "shell", "another"])

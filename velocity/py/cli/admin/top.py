@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import shutil
 import time
 from collections.abc import Callable
@@ -26,6 +27,7 @@ from velocity.py.embedded.call_stats import quantile
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import ALIASES
+from velocity.py.shared.owner import SOCKET
 
 CLEAR = "\x1b[H\x1b[J"
 FIXED_LINES = 9  # screen lines other than the rows for collections, calls and slow queries
@@ -95,19 +97,26 @@ class _Source:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self._options, self.attachment = options, attach(options)
+        self._had_socket = self._has_socket()
 
     def close(self) -> None:
         self.attachment.db.close()
 
+    def _has_socket(self) -> bool:
+        directory = self.attachment.directory
+        return directory is not None and os.path.exists(os.path.join(directory, SOCKET))
+
     def read(self, sample: Callable[[Attachment], Sample]) -> Sample:
         try:
-            if not self.attachment.unavailable():
+            # A call to an owner that has exited would fail only after its timeout.
+            if not self.attachment.unavailable() and self._has_socket() == self._had_socket:
                 return sample(self.attachment)
         except UnavailableError:
             if self.attachment.directory is None:
                 raise
         with self.attachment.db:
             self.attachment = attach(self._options)
+        self._had_socket = self._has_socket()
         return sample(self.attachment)
 
 

@@ -17,7 +17,7 @@ from velocity._core.errors import VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import EmbeddedBackend, engine_of
 from velocity.py.cli.common.database import open_database, through_node, through_owner
-from velocity.py.cli.common.options import CONNECT_TIMEOUT, address_of_server, data_dir, token_of
+from velocity.py.cli.common.options import address_of_server, data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
 
 # The statistics that are the same in every process, because they are read from the files.
@@ -85,7 +85,7 @@ def attach(options: argparse.Namespace) -> Attachment:
     with ExitStack() as stack:
         follower = None
         try:
-            owner = through_owner(path, token_of(options), CONNECT_TIMEOUT)
+            owner = through_owner(path, token_of(options))
             if owner is None:
                 follower = stack.enter_context(open_database(options, read_only=True))
                 admin = offline_admin(follower)

@@ -85,15 +85,15 @@ def open_database(
         return db
 
 
-def through_owner(path: str, token: str | None, timeout: float = TIMEOUT) -> VelocityDB | None:
+def through_owner(path: str, token: str | None) -> VelocityDB | None:
     """Connect to the process that owns a directory. Return None if it has no socket there."""
     address = socket_of(path)
     try:
-        connected_to(address, timeout).close()
+        connected_to(address, TIMEOUT).close()
     except (OSError, ConfigError):  # or the path is too long for a socket
         return None
     try:
-        db = connect(address.text, timeout=timeout, token=token)
+        db = connect(address.text, timeout=TIMEOUT, token=token)
     except PermissionDeniedError as error:
         raise PermissionDeniedError(
             f"{error}. Pass a token with --token-file or {TOKEN_VARIABLE}, or use --connect with a "
@@ -110,7 +110,7 @@ def through_node(admin: OfflineAdmin) -> VelocityDB:
     address, cluster_id = admin.identity()
     if address is None:
         raise NotFoundError("the cluster has not recorded its address yet")
-    db = connect(address)
+    db = connect(address, timeout=TIMEOUT)
     try:
         if db.cluster._ask("number") != cluster_id:
             raise NotFoundError(f"{address} belongs to another cluster")
