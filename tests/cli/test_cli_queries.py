@@ -119,6 +119,11 @@ def test_drop_prompts_on_a_terminal(data):
         assert db.list_collections() == ["jobs"]
 
 
+def test_control_characters_in_messages_are_escaped(capsys):
+    assert main(["count", "-d", "no\x1b[31mwhere", "users"]) == 2
+    assert capsys.readouterr().err == "velocity count: no\\x1b[31mwhere: database not found\n"
+
+
 def test_control_characters_are_escaped(capsys):
     assert one_line("a\x1b[2Jb\x9b\u202ec\n東") == "a\\x1b[2Jb\\x9b\\u202ec\\n東"
     assert width_of("東e\u0301x") == 4

@@ -158,6 +158,8 @@ def _run(parser: Parser, arguments: Sequence[str] | None) -> int:
         _discard_output()
         where = error.filename or "cannot write the output"
         return _fail(command, OSError(f"{where}: {error.strerror}"), EXIT_PROBLEM)
+    except MemoryError:
+        return _fail(command, MemoryError("out of memory"), EXIT_PROBLEM)
     except KeyboardInterrupt:
         return 130
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import shutil
+import textwrap
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -220,7 +221,7 @@ def _draw(now: Sample, rates: dict[str, Any]) -> None:
     hits = "-" if now["hit_ratio"] is None else f"{100 * now['hit_ratio']:.1f} %"
     _draw_heading(now)
     if now["unavailable"]:
-        print(f"{one_line(now['unavailable'])}\n")
+        print(textwrap.fill(one_line(now["unavailable"]), shutil.get_terminal_size().columns), "\n")
     names = ["changes/s", "reads/s", "cache hits", "documents", "memory", "disk", "garbage"]
     row = [
         f"{sum(changes.values()):,.0f}" if changes else "-",

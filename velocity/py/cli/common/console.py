@@ -11,6 +11,7 @@ from tqdm import tqdm
 
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.redaction import redacted
+from velocity.py.cli.common.table import one_line
 
 LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
 
@@ -33,8 +34,8 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
 
 
 def print_notice(text: str) -> None:
-    """Print a line on stderr, above the progress bar, without the passwords of URLs."""
-    tqdm.write(redacted(text), file=sys.stderr)
+    """Print on stderr, above the progress bar, without control characters or passwords of URLs."""
+    tqdm.write("\n".join(map(one_line, redacted(text).split("\n"))), file=sys.stderr)
 
 
 def confirm(question: str, outcome: str) -> None:

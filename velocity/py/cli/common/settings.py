@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import fields
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
 from velocity.py.cli.common import redaction
+from velocity.py.cli.common.console import print_notice
 from velocity.py.config.settings import IN_MEMORY, Config, read_settings
 from velocity.py.records.enums import StorageMode
 
@@ -30,7 +30,7 @@ class _Given(NamedTuple):
 
 
 def warn(options: argparse.Namespace, text: str) -> None:
-    print(redaction.redacted(f"velocity {options.command}: warning: {text}"), file=sys.stderr)
+    print_notice(f"velocity {options.command}: warning: {text}")
 
 
 class Settings:
