@@ -174,8 +174,8 @@ def test_top_follows_an_owner_that_starts_and_exits(run, monkeypatch):
 def test_stats_has_units_for_people_and_exact_numbers_for_scripts(run):
     with velocity.open("data", storage_mode="persistent", share=True) as db:
         db.create_collection("people").put("a", {"text": "x" * 2000})
-        exact = dict(line.split() for line in run("stats").out.splitlines())
-        units = dict(line.split(None, 1) for line in run("stats --units").out.splitlines())
-        assert exact["live_bytes"] == f"{db.stats().live_bytes:,}" and exact.keys() == units.keys()
+        exact = json.loads(run("stats --json").out)
+        units = dict(line.split(None, 1) for line in run("stats").out.splitlines())
+        assert exact["live_bytes"] == db.stats().live_bytes
     assert (units["live_bytes"], units["documents"]) == ("2.0 KiB", "1")
     assert units["index_progress"] == "100.0 %" and units["uptime"].endswith("s")

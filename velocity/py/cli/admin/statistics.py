@@ -12,7 +12,7 @@ from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import human_duration, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_json
-from velocity.py.cli.common.table import on_terminal, one_line
+from velocity.py.cli.common.table import one_line
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.runtime.aliases import without_aliases
 
@@ -34,12 +34,11 @@ def add_commands(commands: Any) -> None:
         run_stats,
         "print database statistics",
         ["stats -d shop", "stats -d shop --json"],
-        "Shows units on a terminal, and otherwise exact numbers of bytes and seconds.",
+        "Values are rounded and have units. --json prints exact bytes, seconds and fractions.",
     )
     for parser in (status, stats):
         add_database(parser)
         add_json(parser)
-    stats.add_argument("--units", action="store_true", help="show units, even in a pipe")
 
 
 def run_status(options: argparse.Namespace) -> int:
@@ -73,11 +72,10 @@ def run_stats(options: argparse.Namespace) -> int:
     if options.json:
         print(json.dumps(counters, default=str))
         return 0
-    formatted = _with_unit if options.units or on_terminal() else _exact
-    if formatted is _with_unit and attachment.follows and not unavailable:
+    if attachment.follows and not unavailable:
         print_notice("no process has the database open, so it uses no memory and has no activity")
     rows = {
-        one_line(name): UNAVAILABLE if value is None else formatted(name, value)
+        one_line(name): UNAVAILABLE if value is None else _with_unit(name, value)
         for name, value in _flattened(without_aliases(counters))
         if value is not None or unavailable
     }
