@@ -101,6 +101,7 @@ def test_every_command_is_covered():
     assert set(commands) - WITHOUT_JSON == {
         *PRINTING,
         "search",  # test_cli_data_commands.py runs it
+        "ui",  # tests/served/test_ui_command.py runs it
         "serve",
     }  # tests/served/test_page.py runs serve
     for name in set(commands) - WITHOUT_JSON:
