@@ -112,6 +112,11 @@ def test_invalid_document_request_returns_an_error(page, values, status, message
     assert actual_status == status and message in body["error"]
 
 
+def test_a_slow_query_of_the_console_is_logged(page):
+    data(page, "/documents", collection="users", filter='{"n": 4711}')
+    assert "4711" in data(page, "/slow-queries")[1][0]["query"]
+
+
 def test_count(page):
     assert data(page, "/count", collection="users") == (200, {"count": 300})
     assert data(page, "/count", collection="users", filter='{"n": {"$lt": 7}}')[1] == {"count": 7}
@@ -141,9 +146,11 @@ def test_only_the_files_of_the_console_are_served(page):
         assert http_request(page, path)[0] == 404
 
 
-def test_large_documents_limit_the_page_size():
+@pytest.mark.parametrize("memory", [queries.MEMORY_MAX, 40_000_000])
+def test_large_documents_limit_the_page_size(monkeypatch, memory):
+    monkeypatch.setattr(queries, "MEMORY_MAX", memory)
     with velocity.open() as db, PageServer(db, address_of("127.0.0.1:0")) as page:
-        db.create_collection("big").put_many((str(n), {"text": "x" * 3_000_000}) for n in range(5))
+        db.create_collection("big").put_many((str(n), {"text": "x" * 3_000_000}) for n in range(20))
         _, found = data(page, "/documents", collection="big")
         assert len(found["documents"]) == 2 and found["more"]
 

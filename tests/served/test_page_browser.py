@@ -195,6 +195,7 @@ def test_the_tree_and_the_dialog_by_keyboard(browser, url):
 def test_hostile_text_stays_text(browser, url, db):
     browser.open(f"{url}#{quote(ODD_NAME, safe='')}")
     browser.until_text("h2", ODD_NAME)
+    browser.until_text("#matches", "of 1 document")
     db[ODD_NAME].find({"nested": HOSTILE})
     query = {"filter": json.dumps({"nested": {"$ne": HOSTILE}})}
     for address, selector, text in (

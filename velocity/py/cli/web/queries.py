@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
+from velocity._core.document import Document
 from velocity._core.errors import MemoryLimitError, QueryTimeoutError
 from velocity._core.limits import Limits
 from velocity.py.api.collection import Collection
@@ -19,7 +21,8 @@ from velocity.py.config.access import Role
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
 SECONDS_MAX = 10.0  # per query
-MEMORY_MAX = 256 << 20  # bytes per sort
+MEMORY_MAX = 256 << 20  # bytes per sort or result
+LARGE_DOCUMENTS = 8  # this many fit in that memory, whatever their size
 
 
 def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
@@ -53,7 +56,7 @@ def documents(request: Request) -> Response:
     limit = min(request.integer("limit", 50), DOCUMENTS_MAX)
     query = filter, sort, limit, request.integer("offset", 0)
     began = time.perf_counter()
-    texts, more = _limits(request).run(_page, collection, *query)
+    texts, more = _limits(request).run(_page, request.subject.access, collection, *query)
     metadata: dict[str, Any] = {"more": more, "seconds": time.perf_counter() - began, "plan": None}
     if request.db.capabilities.explain:
         with suppress(QueryTimeoutError, MemoryLimitError):  # it runs the query again
@@ -63,15 +66,26 @@ def documents(request: Request) -> Response:
 
 
 def _page(
-    collection: Collection, filter: dict[str, Any], sort: list[str], limit: int, offset: int
+    access: Access, collection: Collection, filter: Any, sort: Any, limit: int, offset: int
 ) -> tuple[list[str], bool]:
     """Return documents as JSON, and whether more follow."""
+    if access in (Access.CLIENT, Access.STORAGE):  # a cursor transfers little more than is used
+        with collection.cursor(filter, sort, limit + 1, offset) as found:
+            return _texts(found, limit)
+    try:
+        return _texts(collection.find(filter, sort, limit + 1, offset), limit)
+    except MemoryLimitError:
+        if limit <= LARGE_DOCUMENTS:
+            raise
+    return _page(access, collection, filter, sort, LARGE_DOCUMENTS, offset)
+
+
+def _texts(found: Iterable[Document], limit: int) -> tuple[list[str], bool]:
     texts: list[str] = []
     size = 0
-    with collection.cursor(filter, sort, limit + 1, offset) as found:
-        for document in found:
-            if len(texts) == limit or size > BYTES_MAX:
-                return texts, True
-            texts.append(dump_json(with_metadata(document)))
-            size += len(texts[-1])
+    for document in found:
+        if len(texts) == limit or size > BYTES_MAX:
+            return texts, True
+        texts.append(dump_json(with_metadata(document)))
+        size += len(texts[-1])
     return texts, False

@@ -42,6 +42,10 @@ export const clock = (date, withSeconds = true) =>
 export const moment = (date) =>
   `${date.toLocaleDateString("en", {month: "short", day: "numeric"})}, ${clock(date)}`;
 
+/** Gives a message of the server a capital letter and a full stop. */
+export const sentence = (text) => text.replace(/^./, (first) => first.toUpperCase())
+  .replace(/\.?$/, ".");
+
 /** Formats a value that may be unknown. */
 export const known = (value, format, otherwise = null) =>
   value === null || value === undefined ? otherwise : format(value);

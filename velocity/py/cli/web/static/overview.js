@@ -5,7 +5,7 @@ import {getIfAllowed} from "./api.js";
 import {Chart} from "./chart.js";
 import {el, update} from "./dom.js";
 import {
-  compact, count, counted, duration, known, moment, percent, rate, size,
+  compact, count, counted, duration, known, moment, percent, rate, sentence, size,
 } from "./format.js";
 import {badge, card, empty, heading, loading, notice, table, tiles} from "./parts.js";
 import {getHistory, rangeChoices} from "./ranges.js";
@@ -77,8 +77,8 @@ function limitation({access, limitation}, stats) {
   if (access === "storage") {
     return notice("info", "This backend does not report throughput, latency or memory.");
   }
-  return access === "files" && notice("info", "The console is reading the files, because ",
-    limitation ?? "no process has the directory open", ".");
+  return access === "files" && notice("info", "The console is reading the files. ",
+    sentence(limitation ?? "no process has the directory open"));
 }
 
 function figures(stats, recent, {access}) {

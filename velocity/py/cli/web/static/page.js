@@ -5,6 +5,7 @@ import {RequestError, hasToken, setToken} from "./api.js";
 import {Cluster} from "./cluster.js";
 import {Data} from "./data.js";
 import {byId, update} from "./dom.js";
+import {sentence} from "./format.js";
 import {drawHeader, drawHealth, getStatus} from "./header.js";
 import {Overview} from "./overview.js";
 import {loading, notice} from "./parts.js";
@@ -61,7 +62,7 @@ async function refresh(hasNavigated = false) {
   if (!isCurrent()) return;
   problem ??= status.info.error;
   update(byId("outage"), problem && notice("error",
-    `${problem.replace(/\.?$/, ".")} The data below may be out of date. Retrying…`));
+    `${sentence(problem)} The data below may be out of date. Retrying…`));
   const pause = Math.max(INTERVAL, problem ? 0 : REST * (performance.now() - began));
   if (!document.hidden) timer = setTimeout(refresh, Math.min(pause, INTERVAL_MAX));
 }
