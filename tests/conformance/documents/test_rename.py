@@ -14,6 +14,7 @@ from support.threads import run_threads
 from support.waiting import DEADLINE, run_async
 from velocity import ConfigError, DuplicateKeyError, NotFoundError, Schema, SchemaError, UniqueError
 from velocity.backend import StorageBackend
+from velocity.py.api.filtered_writes import as_written
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -116,6 +117,22 @@ def test_two_collections_swap_names_for_every_handle_of_the_database(durable):
     assert [each["from"] for each in db["live"].values()] == ["staging"] * 2
 
 
+@pytest.mark.needs("internals")
+def test_a_write_that_was_applied_returns_its_document(db, users):
+    version = users.insert("a", {"n": 1})
+    db.rename_collection("users", "people")
+    written = as_written(("insert", users, "a", {"n": 1}, None, None), version)
+    assert (written.id, written.version, written.fields) == ("a", 1, {"n": 1})
+
+
+def test_the_name_of_a_schema_need_not_match(db):
+    db.create_collection("old", Schema("old").add_field("n", "int"))
+    db.rename_collection("old", "new")
+    db.create_collection("new", Schema("new").add_field("n", "int"), if_not_exists=True)
+    with pytest.raises(SchemaError, match="different schema"):
+        db.create_collection("new", Schema("new").add_field("m", "int"), if_not_exists=True)
+
+
 def test_a_collection_gets_its_name_back(db, users):
     users.put("a", {})
     db.rename_collection("users", "people")
@@ -146,14 +163,22 @@ def test_a_transaction_that_began_before_the_rename_writes_nothing(db, users):
     assert len(db["people"]) == len(db["users"]) == 0
 
 
-def test_only_one_of_several_renames_succeeds_and_no_write_is_lost(scratch):
+INSERTS = {
+    "insert": lambda c, id: c.insert(id, {}),
+    "setdefault": lambda c, id: c.setdefault(id),
+    "upsert": lambda c, id: c.find_one_and_update({"_id": id}, {"n": 1}, upsert=True),
+}
+
+
+@pytest.mark.parametrize("insert", INSERTS)
+def test_only_one_of_several_renames_succeeds_and_no_write_is_lost(scratch, insert):
     db = scratch.open()
     old, writing = db.create_collection("old"), threading.Event()
 
     def write():
         for count in range(10**9):
             try:
-                old.insert(f"d{count}", {})
+                INSERTS[insert](old, f"d{count}")
             except NotFoundError:
                 return count
             writing.set()

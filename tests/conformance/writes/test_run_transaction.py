@@ -71,6 +71,21 @@ def test_another_exception_rolls_back_without_a_retry(db):
     assert calls == [1] and db.get("counters", "a")["n"] == 0
 
 
+def test_an_exception_after_outdated_reads_is_retried(db):
+    db.put("counters", "b", {"n": 0})
+    calls = []
+
+    def check_equal(tx):
+        a = tx.get("counters", "a")["n"]
+        if not calls:
+            db.put_many("counters", {"a": {"n": 1}, "b": {"n": 1}})
+        calls.append(tx.put("counters", f"attempt {len(calls)}", {}))
+        assert a == tx.get("counters", "b")["n"]
+
+    db.run_transaction(check_equal, timeout=None)
+    assert list(db["counters"]) == ["a", "attempt 1", "b"]
+
+
 def test_a_function_that_has_committed_is_not_repeated(db):
     def function(tx):
         increment(tx)
@@ -127,5 +142,13 @@ def test_with_asyncio(scratch):
 
             with pytest.raises(ConflictError):
                 await db.run_transaction(conflicts, max_attempts=2)
+
+            async def fails(tx):
+                await increment(tx)
+                raise KeyError
+
+            with pytest.raises(KeyError):
+                await db.run_transaction(fails)
+            assert await db.get("counters", "a") == {"n": 0}
 
     run_async(main())

@@ -459,8 +459,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
                 async with tx:
                     try:
                         return await function(tx)
-                    finally:
-                        retries.function_ended(tx._sync)
+                    except Exception:
+                        await self._runner.wait(retries.function_failed, tx._sync)
+                        raise
             except ConflictError:
                 if (delay := retries.delay(tx._sync)) is None:
                     raise

@@ -13,6 +13,7 @@ from velocity._core.document import Document
 from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
 from velocity.py.api.backend import Backend, Op
+from velocity.py.api.filtered_writes import as_written
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.runtime.runner import Runner
 
@@ -59,12 +60,13 @@ class InlineCollection(DirectCollection):
     def setdefault(self, id: str, default: Any = None) -> Document:
         if (document := self.get(id)) is not None:
             return document
+        fields = {} if default is None else default
         try:
-            self.insert(id, {} if default is None else default)
+            version = self.insert(id, fields)
         except DuplicateKeyError:
             raise WouldBlock from None
-        inserted: Document = self._waiting.setdefault(id, default)  # it is too late to decline
-        return inserted
+        # It is too late to decline, so the ordinary handle reads the document.
+        return as_written(("insert", self._waiting, id, fields, None, None), version)
 
 
 class InlineEventualCollection(InlineCollection):

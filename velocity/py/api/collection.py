@@ -51,7 +51,6 @@ from velocity.py.api.bulk import (
 from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
 from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
 from velocity.py.api.methods import Call, Method, Timeout, intercepted
-from velocity.py.api.outcomes import finishing
 from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.embedded.indexes import IndexFields, index_definition
 from velocity.py.language.arguments import (
@@ -632,14 +631,13 @@ class Collection(MutableMapping[str, Any]):
             id: The document's id.
             default: The fields to insert. None inserts an empty document.
         """
+        fields = {} if default is None else default
         while (document := self.get(id)) is None:
             try:
-                self.insert(id, {} if default is None else default)
+                version = self.insert(id, fields)
             except DuplicateKeyError:
                 continue  # a concurrent insert wins
-            with finishing("The document was inserted"):
-                if (document := self.get(id)) is not None:
-                    break
+            return filtered_writes.as_written(("insert", self, id, fields, None, None), version)
         return document
 
     @intercepted

@@ -283,7 +283,7 @@ class VelocityDB:
                 f"collection {name!r} already exists with consistency level "
                 f"{collection.consistency.value!r}, not {level.value!r}"
             )
-        if requested is not None and collection.schema != requested:
+        if requested is not None and not requested._has_rules_of(collection.schema):
             raise SchemaError(
                 f"collection {name!r} already exists with a different schema. "
                 "Use evolve() to change it"
@@ -506,8 +506,9 @@ class VelocityDB:
     ) -> T:
         """Call a function with a new transaction, commit it, and retry both after a conflict.
 
-        The wait between attempts is random, and its limit doubles up to 0.1 seconds. Any other
-        exception rolls the transaction back and propagates.
+        The wait between attempts is random, and its limit doubles up to 0.1 seconds. If the
+        function raises an exception, the transaction is rolled back. The exception propagates,
+        unless the function's reads were outdated, which counts as a conflict.
 
         Args:
             function: Receives the transaction. It may be called several times, so it must have no
@@ -531,8 +532,9 @@ class VelocityDB:
                 with tx:
                     try:
                         return check_finished(function(tx))
-                    finally:
-                        retries.function_ended(tx)
+                    except Exception:
+                        retries.function_failed(tx)
+                        raise
             except ConflictError:
                 if (delay := retries.delay(tx)) is None:
                     raise

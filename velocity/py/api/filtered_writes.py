@@ -13,7 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, simple_update_fields
-from velocity._core.errors import ConflictError, DuplicateKeyError, SchemaError, UniqueError
+from velocity._core.errors import (
+    ConflictError,
+    DuplicateKeyError,
+    NotFoundError,
+    SchemaError,
+    UniqueError,
+)
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import check, checked
 from velocity.py.api.backend import Op
@@ -221,13 +227,15 @@ def delete_if_unchanged(collection: Collection, document: Document) -> bool:
 
 def as_written(op: Op, version: int) -> Document:
     """The document that a write has stored, even if it has been changed or deleted since."""
-    _, collection, id, *_ = op
-    assert id is not None
-    with finishing("The document was written"):
+    _, collection, id, fields, *_ = op
+    assert id is not None and fields is not None
+    # If the collection was dropped or renamed since, the result lacks the schema's defaults.
+    with finishing("The document was written"), suppress(NotFoundError):
         document = collection.get(id)
         if document is not None and document.version == version:
             return document
-        return Document(id, collection._backend.validate(op))._as_version(version)
+        fields = collection._backend.validate(op)
+    return Document(id, fields)._as_version(version)
 
 
 def write_matches(collection: Collection, write: FilteredWrite) -> int:

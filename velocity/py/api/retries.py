@@ -8,7 +8,7 @@ import time
 from datetime import timedelta
 from typing import TypeVar
 
-from velocity._core.errors import ConfigError
+from velocity._core.errors import ConfigError, ConflictError, VelocityError
 from velocity.py.api.methods import Timeout
 from velocity.py.api.transaction import Transaction
 from velocity.py.config.settings import seconds_setting
@@ -47,11 +47,17 @@ class Retries:
         self._backoff = BACKOFF_MIN
         self._is_repeatable = True
 
-    def function_ended(self, tx: Transaction) -> None:
-        """Call it before the block ends. A function that ends the transaction itself may have
-        committed it before it failed.
-        """
-        self._is_repeatable = not tx._ended
+    def function_failed(self, tx: Transaction) -> None:
+        """Raise ConflictError if the function may have failed because its reads were outdated."""
+        self._is_repeatable = not tx._ended  # else the function may have committed it
+        if not self._is_repeatable:
+            return
+        try:
+            tx._validate_reads()
+        except ConflictError:
+            raise
+        except VelocityError:  # must not replace the function's exception
+            pass
 
     def delay(self, tx: Transaction) -> float | None:
         """Return the seconds to wait after a conflict, or None if it is final."""

@@ -150,6 +150,12 @@ class Transaction:
             return commit(self, ops + self._ops)[len(ops) :]
         return self._apply(ops + self._ops)[len(ops) :]
 
+    def _validate_reads(self) -> None:
+        """End the transaction without its writes. Raises ConflictError as a commit would."""
+        self._ops.clear()
+        self._completed = {}
+        self._commit()
+
     def _apply(self, ops: list[Op]) -> list[int]:
         return self._db._backend.apply(ops)
 

@@ -212,7 +212,13 @@ class Schema(SchemaAliases):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Schema):
             return NotImplemented
-        mine, theirs = self.to_dict(), other.to_dict()
+        return self.name == other.name and self._has_rules_of(other)
+
+    def _has_rules_of(self, other: Schema | None) -> bool:
+        """Compare all but the names, which are only labels and survive a collection's rename."""
+        if other is None:
+            return False
+        mine, theirs = ({**each.to_dict(), "name": None} for each in (self, other))
         return list(mine["fields"]) == list(theirs["fields"]) and values_equal(mine, theirs)
 
     __hash__ = None  # type: ignore[assignment]
