@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 import velocity
-from tests.support.waiting import DEADLINE
+from support.waiting import DEADLINE
 from velocity.py.cli import main
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import from_plain

@@ -313,6 +313,7 @@ VALUES = [  # a format, a value in it, what is stored, and the note
     ("json", '{"$date": "1970-01-01T00:00:00.000000001Z"}', EPOCH, "nanoseconds"),
     ("json", '{"$timestamp": {"t": 0, "i": 2}}', EPOCH, "increment"),
     ("bson", bson.Binary(b"x", 128), b"x", "subtype 128"),
+    ("bson", {"$ref": "a", "$id": 1, "$db": None}, {"$ref": "a", "$id": 1, "$db": None}, ""),
     ("msgpack", [msgpack.Timestamp(0, 1)], [EPOCH], "nanoseconds"),
     ("yaml", "[02138, +4791234567, 008.45]", ["02138", "+4791234567", "008.45"], "field 'v'"),
     ("yaml", "[0, -1, 0.5, 1.0e+20, -.inf]", [0, -1, 0.5, 1e20, float("-inf")], ""),

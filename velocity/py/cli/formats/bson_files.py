@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.formats.conversion import datetimes_in, number
+from velocity.py.cli.formats.conversion import datetimes_in, number, object_of
 from velocity.py.cli.formats.extended_json import binary, date, timestamp
 from velocity.py.cli.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
 from velocity.py.cli.formats.notes import Notes
@@ -18,14 +18,14 @@ _PLAIN = (type(None), bool, int, float, str, bytes)
 
 
 class _Fields(dict[str, Any]):
-    """An object that records a duplicate name, of which the decoder keeps only the last value."""
+    """Collects the fields of an object without storing them. The decoder would otherwise drop a
+    duplicate name, and rewrite an object that resembles a DBRef."""
 
-    duplicate: str | None = None
+    def __init__(self) -> None:
+        self.pairs: list[tuple[str, Any]] = []
 
     def __setitem__(self, name: str, value: Any) -> None:
-        if name in self:
-            self.duplicate = name
-        super().__setitem__(name, value)
+        self.pairs.append((name, value))
 
 
 def _bson() -> Any:
@@ -75,9 +75,8 @@ def _converted(bson: Any, value: Any, notes: Notes) -> Any:
     if kind in _PLAIN:
         return value
     if isinstance(value, dict):
-        if (duplicate := getattr(value, "duplicate", None)) is not None:
-            raise InputError(f"duplicate field {duplicate!r:.80}")
-        return {name: _converted(bson, item, notes) for name, item in value.items()}
+        pairs = value.pairs if isinstance(value, _Fields) else value.items()
+        return object_of([(name, _converted(bson, item, notes)) for name, item in pairs])
     if kind is list:
         return [_converted(bson, item, notes) for item in value]
     if kind is bson.Int64:
@@ -92,9 +91,9 @@ def _converted(bson: Any, value: Any, notes: Notes) -> Any:
         return binary(bytes(value), value.subtype, notes)
     if kind is bson.Timestamp:
         return timestamp(value.time, value.inc, notes)
-    if kind is bson.DBRef:
+    if kind is bson.DBRef:  # the obsolete type DBPointer
         return _converted(bson, value.as_doc(), notes)
-    if kind is bson.Code and not value.scope:
+    if kind is bson.Code and value.scope is None:
         notes.add("JavaScript code is imported as strings")
         return str(value)
     raise InputError(f"unsupported type {kind.__name__}: {value!r:.80}")

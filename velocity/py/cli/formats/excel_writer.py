@@ -112,7 +112,9 @@ def _text_cell(sheet: Any, selection: Selection, id: str | None, name: str, text
             f"{where}: an Excel cell can hold at most {CELL_MAX} characters, got {len(text)} in "
             f"field {name!r:.80}"
         )
-    if not text:
+    if not text and id is None:
+        selection.add_warning("a field's name is empty, so import requires --header to name it")
+    elif not text:
         selection.warn(name, id, "empty strings become empty cells, which are imported as null")
     escaped = _ESCAPED.sub(lambda found: f"_x{ord(found[0]):04X}_", text)
     if escaped != text:
