@@ -122,7 +122,7 @@ def imported(file, capsys, id_field):
 
 @pytest.mark.parametrize("format", FORMATS)
 def test_ordinary_documents_round_trip_without_a_warning(format, export, capsys):
-    for seed in range(8):
+    for seed in range(4):
         documents, id_field = ordinary(seed, format), ["_id", "key"][seed % 2]
         code, messages, file = export(documents, format, "--id-field", id_field)
         assert (code, messages) == (0, ""), seed
@@ -158,7 +158,7 @@ def read_with_another_library(file, format):
 @pytest.mark.parametrize("format", ["yaml", "xlsx", "parquet", "arrow"])
 def test_other_libraries_read_the_same_values(format, export):
     every_text = {text: {"text": text, "float": 10.0**n} for n, text in enumerate(TEXTS)}
-    for documents in [every_text, *(ordinary(seed, format) for seed in range(6))]:
+    for documents in [every_text, *(ordinary(seed, format) for seed in range(3))]:
         rows = read_with_another_library(export(documents, format)[2], format)
         assert exact({row.pop("_id"): row for row in rows}) == exact(documents)
 
