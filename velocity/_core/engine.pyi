@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from types import FrameType
 from typing import IO, Any, NoReturn, TypeVar, final, overload
 
 from velocity._core.document import Document
@@ -700,13 +699,13 @@ class TransactionBase:
     ) -> int: ...
     def delete(self, collection: str, id: str) -> bool: ...
 
-def open_block(transaction: object, frame: FrameType) -> None:
-    """Record that a frame of this thread has entered the transaction's `with` block."""
+def open_block(transaction: object) -> None:
+    """Record that this thread, task or greenlet has entered the transaction's `with` block."""
 
 def close_block(transaction: object) -> None:
     """Record that the transaction's block has ended, if it has one."""
 
-def check_write(handle: object) -> None:
+def check_write(handle: object) -> int:
     """Warn if the caller is in a transaction block of the database that has this collection."""
 
 def begin_transaction(

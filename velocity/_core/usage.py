@@ -78,16 +78,10 @@ def check_same_id(id: Any, own: str | None) -> None:
         )
 
 
-def check_outside_blocks(name: str, blocks: set[FrameType]) -> None:
-    """Warn if a write to a collection is made within one of the frames, which each have an open
-    transaction block. Otherwise the blocks belong to suspended coroutines or greenlets.
-    """
-    frame: FrameType | None = sys._getframe()
-    while frame is not None and frame not in blocks:
-        frame = frame.f_back
-    if frame is not None:
-        _warn(
-            f"this write to {name!r} is not part of the open transaction, and is not rolled back "
-            f"with it. Use the transaction's methods, such as tx.put({name!r}, id, fields), or "
-            "write outside the block"
-        )
+def warn_outside_transaction(name: str) -> None:
+    """Warn about a write to a collection that bypasses the caller's open transaction."""
+    _warn(
+        f"this write to {name!r} is not part of the open transaction, and is not rolled back with "
+        f"it. Use the transaction's methods, such as tx.put({name!r}, id, fields), or write "
+        "outside the block"
+    )

@@ -178,10 +178,6 @@ def test_a_write_that_bypasses_an_open_transaction_warns(db):
 def test_other_calls_in_and_around_a_transaction_do_not_warn(db):
     users, queue = db["users"], db.queue("jobs")
 
-    def suspended():
-        with db.transaction():
-            yield
-
     with silent(), velocity.open() as other:
         with db.transaction() as tx:
             users.get("ada")
@@ -193,9 +189,30 @@ def test_other_calls_in_and_around_a_transaction_do_not_warn(db):
             users.put("after the commit", {})
         with pytest.raises(KeyError), db.transaction():
             raise KeyError
-        next(block := suspended())
         users.put("after the blocks", {})
-        block.close()
+
+
+def test_a_block_in_a_context_manager_counts(db):
+    @contextmanager
+    def unit_of_work():
+        with db.transaction() as tx:
+            yield tx
+
+    with unit_of_work(), warns(OUTSIDE):
+        db.put("users", "a", {})
+
+
+@pytest.mark.needs("direct_writes")
+def test_the_block_of_another_greenlet_does_not_count(db):
+    greenlet = pytest.importorskip("greenlet").greenlet
+
+    def in_block():
+        with db.transaction():
+            greenlet(lambda: db.put("users", "other greenlet", {})).switch()
+
+    with silent():
+        greenlet(in_block).switch()
+    assert "other greenlet" in db["users"]
 
 
 def test_with_asyncio_only_the_task_that_has_the_transaction_is_warned(scratch):

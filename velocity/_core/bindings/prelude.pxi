@@ -31,7 +31,7 @@ from collections.abc import Mapping
 from velocity._core.arguments import as_object, each, name_bytes
 from velocity._core.foreign import plain
 from velocity._core.suggestions import did_you_mean
-from velocity._core.usage import check_outside_blocks, check_positional_sort, check_update
+from velocity._core.usage import check_positional_sort, check_update, warn_outside_transaction
 from velocity._core.errors import (
     BackupError, ConfigError, ConflictError, CorruptionError, DatabaseClosedError,
     DatabaseLockedError, DuplicateKeyError, HistoryLostError, MemoryLimitError, NotFoundError,

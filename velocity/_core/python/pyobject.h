@@ -26,9 +26,7 @@ static inline void pyobject_set_mapping(PyTypeObject *type) {
     type->tp_flags |= Py_TPFLAGS_MAPPING;
     PyType_Modified(type);
 }
-/* Addresses that identify the calling thread, and its context variables, of which each asyncio
- * task has its own. The second is NULL until the thread uses one. */
-static inline void *pyobject_thread(void) { return PyThreadState_Get(); }
+/* The current contextvars.Context, borrowed. NULL until the thread uses one. */
 static inline void *pyobject_context(void) { return PyThreadState_Get()->context; }
 
 #endif

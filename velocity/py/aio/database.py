@@ -11,13 +11,12 @@ import asyncio
 import functools
 import inspect
 import os
-import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
-from velocity._core.engine import close_block, open_block
+from velocity._core.engine import close_block
 from velocity._core.errors import ConflictError
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.loop_pool import LoopPools
@@ -204,8 +203,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     __slots__ = ()
 
     async def __aenter__(self) -> AsyncTransaction:
-        self._sync._check_active()
-        open_block(self._sync, sys._getframe(1))
+        self._sync.__enter__()
         return self
 
     async def __aexit__(

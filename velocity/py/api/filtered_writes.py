@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.arguments import as_object
 from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, simple_update_fields
 from velocity._core.errors import (
@@ -235,7 +236,7 @@ def as_written(op: Op, version: int) -> Document:
         if document is not None and document.version == version:
             return document
         fields = collection._backend.validate(op)
-    return Document(id, fields)._as_version(version)
+    return Document(id, as_object("fields", fields))._as_version(version)
 
 
 def write_matches(collection: Collection, write: FilteredWrite) -> int:

@@ -12,7 +12,6 @@ Only one thread at a time may use a transaction.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
@@ -106,7 +105,7 @@ class Transaction:
 
     def __enter__(self) -> Transaction:
         self._check_active()
-        open_block(self, sys._getframe(1))
+        open_block(self)
         return self
 
     def __exit__(

@@ -218,7 +218,7 @@ class Schema(SchemaAliases):
         """Compare all but the names, which are only labels and survive a collection's rename."""
         if other is None:
             return False
-        mine, theirs = ({**each.to_dict(), "name": None} for each in (self, other))
+        mine, theirs = self.to_dict(), other.to_dict() | {"name": self.name}
         return list(mine["fields"]) == list(theirs["fields"]) and values_equal(mine, theirs)
 
     __hash__ = None  # type: ignore[assignment]

@@ -337,7 +337,7 @@ cdef class TransactionBase:
     def __enter__(self):
         if self._ended:
             return super(TransactionBase, self).__enter__()
-        open_callers_block(self)
+        open_block(self)
         return self
 
     def __exit__(self, kind, error, trace):
