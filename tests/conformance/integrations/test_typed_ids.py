@@ -63,7 +63,11 @@ def test_reads_fill_in_the_fields_and_writes_leave_them_out(db, model):
     id = jobs.add(model())
     job = jobs.find_one_and_update({"state": "open"}, {"state": "running"})
     assert (job.id, job.version) == (id, 2)
-    assert [jobs[id], *jobs.scan(), *jobs.cursor(), jobs.find(fields=["state"])[0]] == [job] * 4
+    assert [jobs[id], *jobs.scan(), *jobs.cursor()] == [job] * 3
+    part = jobs.find(fields=["state"])[0]
+    assert (part.id, part.version, part.state) == (id, -1, "running")
+    with pytest.raises(SchemaError, match="was read with fields="):
+        jobs.compare_and_swap(id, {"state": "running"}, part)
     assert jobs.find({"id": {"$in": [id]}, "_id": id}, sort="-id").documents == [job]
     assert jobs.count({"$expr": {"$eq": ["$id", id]}}) == 1 and jobs.distinct("id") == [id]
     assert jobs.put(job) == 3 and jobs.put_many([job]) == 1

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from uuid import UUID, uuid4
 
 import pytest
 
@@ -231,3 +232,70 @@ def test_upsert_sees_the_defaults_of_the_schema(db):
     schema = velocity.Schema.from_dict({"fields": {"n": {"type": "int", "default": 7}}})
     jobs = db.create_collection("c", schema, type=Job, id_field="id")
     assert jobs.find_one_and_update({"id": "a"}, {"state": "x"}, upsert=True) == Job(7, "x", "a")
+
+
+@dataclass
+class Limits:
+    low: int = 0
+    high: int = 9
+
+
+@dataclass
+class Ticket:
+    n: int
+    id: str = ""
+    state: str = "new"
+    token: UUID = field(default_factory=uuid4)
+    limits: Limits = field(default_factory=Limits)
+
+
+UPSERTS = {
+    "a": lambda of, update: of.update("a", update, upsert=True),
+    "b": lambda of, update: of.update_where({"id": "b"}, update, upsert=True),
+    "c": lambda of, update: of.update_where({"n": 7}, update, upsert=True),
+    "d": lambda of, update: of.find_one_and_update({"id": "d"}, update, None, True, False),
+}
+VALID, INVALID = {"$set": {"n": 1, "limits.low": 2}}, {"n": "one"}
+COMPLETE = {"state": "new", "limits.high": 9, "limits.low": 2, "token": {"$exists": True}}
+
+
+def test_upserts_insert_a_complete_instance_or_nothing(db):
+    tickets = db.create_collection("c", type=Ticket, id_field="id")
+    for count, upsert in enumerate(UPSERTS.values()):
+        with pytest.raises(SchemaError, match="not a valid Ticket"):
+            upsert(tickets, INVALID)
+        assert len(tickets) == count
+        upsert(tickets, VALID)
+    with db.transaction() as tx:
+        with pytest.raises(SchemaError, match="not a valid Ticket"):
+            tickets.in_transaction(tx).update("e", INVALID, upsert=True)
+        assert tickets.in_transaction(tx).update("e", VALID, upsert=True) == 1
+    assert tickets.count(COMPLETE) == len(tickets) == 5
+    before = tickets["a"]
+    assert tickets.update("a", VALID, upsert=True) == 2 and tickets["a"] == before
+    assert tickets.update_where({"n": 1}, VALID, upsert=True) == len(tickets) == 5
+
+
+def test_async_upserts_insert_a_complete_instance_or_nothing(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            tickets = await db.create_collection("c", type=Ticket, id_field="id")
+            for upsert in UPSERTS.values():
+                with pytest.raises(SchemaError, match="not a valid Ticket"):
+                    await upsert(tickets, INVALID)
+                await upsert(tickets, VALID)
+            async with db.transaction() as tx:
+                await tickets.in_transaction(tx).update("e", VALID, upsert=True)
+            return await tickets.count(COMPLETE), await tickets.count()
+
+    assert run_async(main()) == (5, 5)
+
+
+def test_concurrent_upserts_by_id_and_by_filter_lose_no_update(jobs):
+    def count(n):
+        jobs.update(str(n // 6), {"$inc": {"n": 1}}, upsert=True)
+        jobs.update_where({"state": str(n // 6)}, {"$inc": {"n": 1}}, upsert=True)
+
+    with ThreadPoolExecutor(3) as threads:
+        list(threads.map(count, range(24), timeout=DEADLINE))
+    assert [job.n for job in jobs.values()] == [6] * 8

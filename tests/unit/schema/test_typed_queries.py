@@ -82,6 +82,7 @@ def test_pull_and_upsert_with_a_decimal(orders):
         assert str(made.total) == "1.50"
 
 
+ABOVE_ONE = {"n": {"$gt": ONE}}
 REJECTED = [
     ("find", {"total": {"$gt": ONE}}),
     ("find", {"total": {"$gt": 1}}),
@@ -108,6 +109,19 @@ REJECTED = [
     ("aggregate", [{"$group": {"_id": "$total"}}]),
     ("aggregate", [{"$project": {"t": "$total"}}, {"$sort": {"t": 1}}]),
     ("aggregate", [{"$unwind": "$lines"}, {"$replaceWith": "$lines"}, {"$sort": {"price": 1}}]),
+    (
+        "update",
+        "a",
+        [{"$set": {"lines": {"$filter": {"input": "$lines", "cond": "$$this.price"}}}}],
+    ),
+    ("find", {}, "lines"),
+    ("find", {}, None, None, 0, {"rate": {"$max": "$prices"}}),
+    ("count", {"$expr": {"$gt": [{"$add": ["$rate", ONE]}, 1]}}),
+    ("count", {"$jsonSchema": {"properties": {"total": {"minimum": 5}}}}),
+    ("aggregate", [{"$lookup": {"from": "x", "as": "x", "pipeline": [{"$match": ABOVE_ONE}]}}]),
+    ("aggregate", [{"$group": {"_id": None, "t": {"$push": "$total"}}}, {"$sort": {"t.0": 1}}]),
+    ("aggregate", [{"$setWindowFields": {"output": {"t": {"$max": "$total"}}}}]),
+    ("aggregate", [{"$fill": {"sortBy": {"total": 1}, "output": {"due": {"method": "locf"}}}}]),
 ]
 
 

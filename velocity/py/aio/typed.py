@@ -1,7 +1,8 @@
 """Typed collections with coroutines.
 
 Most methods let the synchronous method plan its one untyped call, and await that on the untyped
-wrapper. The writes that return a document take several calls, and run inline or in a thread.
+wrapper. Upserts and the writes that return a document take several calls, and run inline or in a
+thread.
 """
 
 from __future__ import annotations
@@ -96,11 +97,20 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
 
     @forwarder
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        if kwargs.get("upsert"):
+            return await self._upsert(name, *args, **kwargs)
         verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
         result = await self._method(verb)(*arguments, **options)
         if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
             return await self._runner.wait(convert, result)
         return convert(result)
+
+    @forwarder
+    async def _upsert(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        check_arguments(name, args, kwargs)
+        if isinstance(self._sync, TypedCollection):
+            check_write(self._sync.untyped)
+        return await self._runner.wait(partial(getattr(self._sync, name), *args, **kwargs))
 
     @overload
     async def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Iterator, Mapping, Set
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
-from velocity._core.foreign import Default
+from velocity._core.foreign import Default, fields_of
 from velocity._core.suggestions import did_you_mean
+from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.places import Place, stored_names
 from velocity.py.schema.stored import ROOT, codec_of, is_pydantic, stored
 from velocity.py.values.ids import new_id
 
 T = TypeVar("T")
+
+PARTIAL = -1  # the version of an instance that was read with `fields`
 
 _MISSING = object()
 _INVALID = (TypeError, ValueError, RecursionError)
@@ -57,6 +61,7 @@ class Binding(Generic[T]):
         if self.id and self.version and self.id.attribute == self.version.attribute:
             raise SchemaError(f"id_field and version_field must differ, got {self.id.attribute!r}")
         self.specials = [each for each in (self.id, self.version) if each is not None]
+        self.root.names |= {name: name for each in self.specials for name in each.aliases}
         self._id_place = self.root.at(self.id.stored) if self.id else Place([], default)
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
@@ -71,6 +76,26 @@ class Binding(Generic[T]):
     def instance(self, collection: str, document: Document) -> T:
         """Return the instance for a document. Raises SchemaError."""
         return self.read(collection, document.id, document.version, document.fields)
+
+    def part(self, collection: str, document: Document) -> T:
+        """Return the instance for some fields of a document. It must not pass as that version."""
+        instance = self.instance(collection, document)
+        if self.version is None:
+            return instance
+        if isinstance(instance, dict):
+            instance[self.version.attribute] = PARTIAL
+        elif hasattr(instance, "__struct_fields__"):
+            import msgspec
+
+            struct: Any = instance
+            msgspec.structs.force_setattr(struct, self.version.attribute, PARTIAL)
+        else:
+            object.__setattr__(instance, self.version.attribute, PARTIAL)  # it may be frozen
+        return instance
+
+    def is_instance(self, value: Any) -> bool:
+        """Like isinstance, which rejects a TypedDict class."""
+        return self.model in type(value).__mro__
 
     def read(self, collection: str, id: str, version: int, fields: Mapping[str, Any]) -> T:
         """Return the instance for the parts of a document. Raises SchemaError."""
@@ -96,6 +121,7 @@ class Binding(Generic[T]):
             )
         return str(uuid.uuid4()) if self._id_place.classes == [uuid.UUID] else new_id()
 
+    @forwarder
     def fields(self, collection: str, id: str, value: Any, kept: Set[str], new: bool) -> Any:
         """Return the fields to store for an instance, after checking that they can be read back.
 
@@ -103,18 +129,45 @@ class Binding(Generic[T]):
         to read. The id field and the version field are stored only if `kept` has their names.
         """
         try:
-            fields = stored(value, self.default)
-            if self._may_be_scalar and (not isinstance(fields, dict) or fields.keys() == {ROOT}):
-                fields = {ROOT: fields}
-            if isinstance(fields, dict) and isinstance(id, str):
-                self._set_specials(fields, id, kept)
+            fields = self._stored(id, value, kept)
             if self.default is None and isinstance(id, str):
                 instance = self._instance(id, 1, fields)
                 if self.id and self.id.stored not in fields and self.own_id(instance) != id:
                     raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
+                if (name := self._lost_field(value, fields, instance)) is not None:
+                    warn_of_lost_field(type(value), name, self.model)
             return fields
         except _INVALID as error:
             raise self._invalid(collection, None if new else id, error) from error
+
+    def completed(self, collection: str, id: str, fields: Any, kept: Set[str]) -> Any:
+        """Return the fields for a new document with the model's defaults. Raises SchemaError."""
+        instance = self.read(collection, id, 1, fields)
+        try:
+            whole = self._stored(id, instance, kept)
+        except _INVALID as error:
+            raise self._invalid(collection, id, error) from error
+        return _filled(fields, whole)
+
+    def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
+        fields = stored(value, self.default)
+        if self._may_be_scalar and (not isinstance(fields, dict) or fields.keys() == {ROOT}):
+            fields = {ROOT: fields}
+        if isinstance(fields, dict) and isinstance(id, str):
+            self._set_specials(fields, id, kept)
+        return fields
+
+    def _lost_field(self, value: Any, fields: Any, instance: T) -> str | None:
+        """Return a field of a value that the instance which is read back does not have."""
+        if self.is_instance(value):
+            if not self.root.has_excluded:
+                return None
+            specials = [each.attribute for each in self.specials]
+            return next((name for name in _excluded(value, instance) if name not in specials), None)
+        if isinstance(value, Mapping) or isinstance(instance, dict) or not isinstance(fields, dict):
+            return None
+        read = {*self.root.names, *(fields_of(instance) or fields)}
+        return min(fields.keys() - read, default=None)
 
     def _set_specials(self, fields: dict[str, Any], id: str, kept: Set[str]) -> None:
         for special in self.specials:
@@ -150,6 +203,7 @@ class Binding(Generic[T]):
         return (own not in (None, "") and self.id.stored != "_id") or not self._can_hold(id)
 
     def _instance(self, id: str, version: int, fields: Any) -> T:
+        fields = self.root.without_aliases(fields)
         if self.specials and isinstance(fields, Mapping):
             fields = dict(fields)
             if self.id:
@@ -185,6 +239,36 @@ def binding_of(model: type[T], id_field: Any, version_field: Any, default: Any) 
 _cached: Callable[..., Binding[Any]] = lru_cache(maxsize=512)(Binding)
 
 
+def _filled(given: Any, whole: Any) -> Any:
+    """Add the fields that an object lacks, at any depth. The given values stay as they are."""
+    if isinstance(given, dict) and isinstance(whole, dict):
+        return whole | {name: _filled(each, whole.get(name)) for name, each in given.items()}
+    if isinstance(given, list) and isinstance(whole, list) and len(given) == len(whole):
+        return list(map(_filled, given, whole))
+    return given
+
+
+def _excluded(given: Any, read: Any) -> Iterator[str]:
+    """Yield the excluded fields, at any depth, that do not have their value when read back."""
+    if is_pydantic(type(given)):
+        for name, field in codec_of(type(given)).fields.items():
+            own, other = getattr(given, name, None), getattr(read, name, None)
+            if not field.exclude:
+                yield from _excluded(own, other)
+                continue
+            with suppress(ValueError):  # an array has no truth value
+                if own is other or own == other:
+                    continue
+            yield name
+    elif isinstance(given, Mapping) and isinstance(read, Mapping):
+        yield from _excluded(list(given.values()), list(read.values()))
+    elif isinstance(given, (list, tuple)) and isinstance(read, (list, tuple)):
+        for pair in zip(given, read, strict=False):
+            yield from _excluded(*pair)
+    elif (fields := fields_of(given)) is not None:
+        yield from _excluded(fields, fields_of(read))
+
+
 def _value_of(special: Special | None, value: Any) -> Any:
     if special is None:
         return None
@@ -214,9 +298,6 @@ def _fields_of(model: Any) -> list[Special]:
         return [Special(own, name, name, frozenset({own, name}), False) for name, own in names]
     codec, fields = codec_of(model), []
     for name, field in codec.fields.items():
-        choices = getattr(field.validation_alias, "choices", [field.validation_alias])
-        aliases = (name, field.alias, field.serialization_alias, *choices)
-        texts = frozenset(each for each in aliases if isinstance(each, str))
-        stored_name = codec.stored_name(name, field)
-        fields.append(Special(name, stored_name, codec.input_name(name), texts, False))
+        own, aliases = codec.stored_name(name, field), codec.names_of(name)
+        fields.append(Special(name, own, codec.input_name(name), aliases, False))
     return fields

@@ -9,7 +9,7 @@ import typing
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from enum import Enum
-from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.definition import FieldType
@@ -17,6 +17,7 @@ from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
+_QUALIFIERS = ("Final", "NotRequired", "ReadOnly", "Required")
 _UNIONS = (Union, getattr(types, "UnionType", Union))
 _FACTORIES: tuple[Any, ...] = (list, dict, tuple, set, str, bytes, int, float, bool)
 # Order matters: a bool is an int, and a str is a Sequence.
@@ -86,7 +87,7 @@ def _declared(model: Any) -> list[_Declared]:
             for each in dataclasses.fields(model)
         ]
     missing = dataclasses.MISSING
-    if typing.is_typeddict(model):
+    if is_typed_dict(model):
         hints = hints_of(model, extras=False)
         required = required_keys(model)
         return [
@@ -132,6 +133,17 @@ def hints_of(model: Any, extras: bool = True) -> dict[str, Any]:
         return typing.get_type_hints(model, localns=itself, include_extras=extras)
 
 
+def is_typed_dict(model: Any) -> bool:
+    """Like typing.is_typeddict, which does not recognize those of typing_extensions."""
+    return isinstance(model, type) and issubclass(model, dict) and hasattr(model, "__total__")
+
+
+def is_qualified(hint: Any) -> bool:
+    """Whether a hint only wraps its first argument. It may be from typing_extensions."""
+    origin = get_origin(hint)
+    return origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS
+
+
 def required_keys(model: Any) -> set[str]:
     """Return the required keys of a TypedDict.
 
@@ -170,6 +182,8 @@ def _plain(value: Any) -> Any:
 
 def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
     """Return the field type for a type hint, and whether the hint allows None."""
+    if is_qualified(hint):
+        return _type_of(name, get_args(hint)[0])
     if get_origin(hint) in _UNIONS:
         kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
         return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import collections.abc
 import dataclasses
 import types
-import typing
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from decimal import Decimal
@@ -13,7 +12,7 @@ from enum import Enum
 from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
-from velocity.py.schema.model_fields import hints_of, required_keys
+from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, required_keys
 from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
@@ -28,11 +27,6 @@ _LISTS: dict[Any, Any] = {
     collections.abc.Set: set,
 }
 _OBJECTS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
-WRAPPERS = tuple(
-    getattr(typing, name)
-    for name in ("Annotated", "Final", "NotRequired", "ReadOnly", "Required")
-    if hasattr(typing, name)
-)
 
 
 def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
@@ -96,7 +90,7 @@ class _Readers:
         if hasattr(hint, "__supertype__"):  # a NewType
             return self.of(hint.__supertype__)
         origin, inner = get_origin(hint), get_args(hint)
-        if origin in WRAPPERS:
+        if is_qualified(hint):
             return self.of(inner[0])
         if origin in UNIONS:
             readers = [self.of(part) for part in inner if part is not type(None)]
@@ -143,7 +137,7 @@ class _Readers:
             return self._struct(model)
         if dataclasses.is_dataclass(model) and isinstance(model, type):
             return self._dataclass(model)
-        return self._typed_dict(model) if typing.is_typeddict(model) else None
+        return self._typed_dict(model) if is_typed_dict(model) else None
 
     def _dataclass(self, model: Any) -> _Instances:
         readers: dict[str, Reader] = {}

@@ -8,17 +8,17 @@ import types
 import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
 from typing import Any, get_args, get_origin
 
 from velocity._core.foreign import Default
-from velocity.py.schema.model_fields import hints_of
-from velocity.py.schema.models import UNIONS, WRAPPERS, value_reader
-from velocity.py.schema.stored import codec_of, is_pydantic, is_stored_form, stored
+from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict
+from velocity.py.schema.models import UNIONS, value_reader
+from velocity.py.schema.stored import PRIMITIVES, codec_of, is_pydantic, is_stored_form, stored
 
 Encode = Callable[[Any], Any]
 
@@ -41,22 +41,88 @@ class Place:
         hints: The types. There are several below a union, and none at an undeclared path.
         default: The database's `default` function.
         encode: Converts a value with the serializer of its pydantic field. None outside pydantic.
+        validate: Converts a value with the validators of its pydantic field.
     """
 
     def __init__(
-        self, hints: Sequence[Any], default: Default | None, encode: Encode | None = None
+        self,
+        hints: Sequence[Any],
+        default: Default | None,
+        encode: Encode | None = None,
+        validate: Encode | None = None,
     ) -> None:
         self._hints = [each for hint in hints for each in _alternatives(hint)]
-        self._default, self._encode = default, encode
-        self._fields: dict[str, Place] = {}
+        self.default, self._encode, self.validate = default, encode, validate
+        self._fields: dict[str, tuple[str, Place]] = {}
         self._misordered: dict[type, bool] = {}
 
     def at(self, path: str) -> Place:
         """Return the place of a dotted path below this one."""
+        return self.resolve(path)[1]
+
+    def resolve(self, path: str) -> tuple[str, Place]:
+        """Return a dotted path with the stored names of its fields, and its place."""
         place = self
+        names: list[str] = []
         for name in path.split("."):
-            place = place._fields.get(name) or place._child(name)
-        return place
+            name, inner = place.child(name)
+            if not (names and name.isdigit() and inner is place.undeclared):
+                place = inner  # otherwise it is a position in a list that a pipeline has built
+            names.append(name)
+        return ".".join(names), place
+
+    def child(self, name: Any) -> tuple[Any, Place]:
+        """Return the stored name and the place of a field, a key or a position in a list."""
+        if name in self._fields:
+            return self._fields[name]
+        place = self._unwrapped
+        if self.element is not self:
+            is_position = str(name).isdigit() or str(name).startswith("$")
+            return (name, self.element) if is_position else self.element.child(name)
+        own = self.names.get(name)
+        if own and (found := [at for hint in place._hints if (at := place._declared(hint, own))]):
+            hints = [hint for each in found for hint in each._hints]
+            validate = found[0].validate if len(found) == 1 else None
+            # Only declared names are cached, which bounds the cache.
+            self._fields[name] = own, Place(hints, self.default, found[0]._encode, validate)
+            return self._fields[name]
+        return name, place if place is not self and name == "root" else self.values
+
+    @cached_property
+    def names(self) -> dict[str, str]:
+        """The stored name for each name or alias of a field of the objects here."""
+        models = filter(None, map(_class_of, self._unwrapped._hints))
+        names = {name: own for model in models for name, own in _names_of(model).items()}
+        return names | {own: own for own in names.values()}
+
+    @cached_property
+    def values(self) -> Place:
+        """The place of the dict's values, or of undeclared fields."""
+        place = self._unwrapped
+        hints = [get_args(hint)[-1] for hint in place._hints if _is_dict(hint)]
+        return place._inner(hints, lambda value: {"0": value}) if hints else self.undeclared
+
+    @cached_property
+    def undeclared(self) -> Place:
+        """A place below this one that has no type and no serializer."""
+        return Place([], self.default, self._inferred)
+
+    def declares(self, value: Any) -> bool:
+        """Whether a value has one of the declared classes."""
+        return type(value) in self._own_classes
+
+    def without_aliases(self, value: Any) -> Any:
+        """Return a stored value without the aliases of fields that also have their stored name."""
+        if type(value) is list and self._has_aliases:
+            return [self.element.without_aliases(each) for each in value]
+        if type(value) is not dict or not self._has_aliases:
+            return value
+        names = self.names
+        return {
+            name: each if type(each) in PRIMITIVES else self.child(name)[1].without_aliases(each)
+            for name, each in value.items()
+            if (own := names.get(name, name)) == name or own not in value
+        }
 
     def encode(self, value: Any) -> Any:
         """Return the stored form of a value, or of a list's element.
@@ -65,11 +131,11 @@ class Place:
         """
         if value is None:
             return None
-        is_declared = type(value) in self._own_classes
+        is_declared = self.declares(value)
         if self.element is not self and not is_declared and not isinstance(value, LISTS):
             return self.element.encode(value)
         if self._encode is None:
-            return stored(value, self._default)
+            return stored(value, self.default)
         return self._encode(value) if is_declared or not is_stored_form(value) else value
 
     @cached_property
@@ -91,7 +157,8 @@ class Place:
         lists = [hint for hint in place._hints if _is_list(hint)]
         if not lists:
             return self
-        hints = [each for hint in lists for each in get_args(hint) if each is not ...]
+        hints = [each for hint in lists for each in _item_hints(hint)]
+        hints += [hint for hint in place._hints if not _is_list(hint)]
         make = kind if (kind := _class_of(lists[0])) in LISTS else list
         return place._inner(hints, lambda value: make([value]))
 
@@ -102,9 +169,37 @@ class Place:
         return [kind for hint in place._hints if (kind := _class_of(hint)) is not None]
 
     @cached_property
-    def unordered(self) -> type | None:
-        """A declared class whose stored form does not sort as its values do, if there is one."""
-        return next((kind for kind in self.classes if self.misorders(kind)), None)
+    def as_text(self) -> frozenset[type]:
+        """The classes, here and below, whose stored strings do not sort as their values do."""
+        return frozenset(
+            kind for place in self._reachable for kind in place.classes if place.misorders(kind)
+        )
+
+    @cached_property
+    def has_excluded(self) -> bool:
+        """Whether a pydantic model here or below has a field with `exclude=True`."""
+        models = [kind for place in self._reachable for kind in place.classes if is_pydantic(kind)]
+        return any(each.exclude for model in models for each in codec_of(model).fields.values())
+
+    @cached_property
+    def _has_aliases(self) -> bool:
+        return any(name != own for place in self._reachable for name, own in place.names.items())
+
+    @cached_property
+    def _reachable(self) -> list[Place]:
+        """This place and those below it. A type that contains itself is followed once."""
+        places: list[tuple[Place, list[Any]]] = [(self, [])]
+        models = []
+        for place, outer in places:  # grows during the loop
+            hints = place._hints
+            if not hints or hints in outer:
+                continue
+            below = [place.values, *([] if place.element is place else [place.element])]
+            if place.names and hints not in models:
+                models.append(hints)
+                below += [place.child(name)[1] for name in set(place.names.values())]
+            places += [(each, [*outer, hints]) for each in below]
+        return [place for place, _ in places]
 
     def misorders(self, kind: type) -> bool:
         """Whether values of a class are stored here as strings that sort in another order."""
@@ -126,6 +221,8 @@ class Place:
         for kind in () if str in self.classes else self.classes:
             with suppress(TypeError, NameError, RuntimeError):  # pydantic has no schema for it
                 readers.append(value_reader(kind) if self._encode is None else _validator(kind))
+        if self._encode is None and datetime in self.classes:  # as msgspec reads it
+            readers.append(lambda text: datetime.fromisoformat(str.replace(text, "Z", "+00:00")))
         return readers
 
     @cached_property
@@ -136,23 +233,6 @@ class Place:
                 return self._field_of(kind, "root")._unwrapped
         return self
 
-    def _child(self, name: str) -> Place:
-        place = self._unwrapped
-        if self.element is not self:
-            is_position = name.isdigit() or name.startswith("$")
-            return self.element if is_position else self.element.at(name)
-        found = [each for hint in place._hints if (each := place._declared(hint, name))]
-        if found:  # only declared names are cached, which bounds the cache
-            hints = [hint for each in found for hint in each._hints]
-            self._fields[name] = Place(hints, self._default, found[0]._encode)
-            return self._fields[name]
-        if place is not self and name == "root":
-            return place
-        values = [get_args(hint)[-1] for hint in place._hints if _is_dict(hint)]
-        if values:
-            return place._inner(values, lambda value: {name: value})
-        return Place([], self._default, self._inferred)
-
     def _declared(self, hint: Any, name: str) -> Place | None:
         model = _class_of(hint)
         if model is None:
@@ -162,22 +242,24 @@ class Place:
             for attribute, field in codec.fields.items():
                 if codec.stored_name(attribute, field) == name:
                     return self._field_of(model, attribute)
-            computed = model.__pydantic_decorators__.computed_fields.get(name)
+            decorators = model.__pydantic_decorators__.computed_fields.items()
+            computed = {codec.stored_name(own, it.info): it for own, it in decorators}.get(name)
             if computed is None:
                 return None
             declared = hints_of(computed.func).get("return", computed.info.return_type)
-            return Place([declared], self._default, partial(_in_pydantic, self._default))
+            return Place([declared], self.default, partial(_in_pydantic, self.default))
         attribute = stored_names(model).get(name)
         if attribute is None:
             return None
         with suppress(NameError):  # a nested class that only pydantic can resolve
-            return Place([hints_of(model)[attribute]], self._default, self._inferred)
+            return Place([hints_of(model)[attribute]], self.default, self._inferred)
         return None
 
     def _field_of(self, model: Any, name: str) -> Place:
         codec = codec_of(model)
-        encode = partial(codec.dump_field, name, default=self._default)
-        return Place([codec.fields[name].annotation], self._default, encode)
+        encode = partial(codec.dump_field, name, default=self.default)
+        validate = partial(codec.validate_field, name)
+        return Place([codec.fields[name].annotation], self.default, encode, validate)
 
     @property
     def _inferred(self) -> Encode | None:
@@ -185,22 +267,28 @@ class Place:
         classes = filter(None, map(_class_of, self._hints))
         if self._encode is None and not any(map(is_pydantic, classes)):
             return None
-        return partial(_in_pydantic, self._default)
+        return partial(_in_pydantic, self.default)
 
     def _inner(self, hints: Sequence[Any], wrap: Encode) -> Place:
         """Return the place of a container's items. `wrap` puts one into a container."""
         outer = self._encode
         if outer is None:
-            return Place(hints, self._default)
+            return Place(hints, self.default)
 
         def encode(value: Any) -> Any:
             with suppress(TypeError):  # a set cannot hold it
                 made = outer(wrap(value))
                 if isinstance(made, (list, dict)) and len(made) == 1:
                     return next(iter(made.values() if isinstance(made, dict) else made))
-            return _in_pydantic(self._default, value)
+            return _in_pydantic(self.default, value)
 
-        return Place(hints, self._default, encode)
+        def validate(value: Any) -> Any:
+            assert self.validate is not None
+            made = self.validate(wrap(value))
+            [item] = made.values() if isinstance(made, Mapping) else made
+            return item
+
+        return Place(hints, self.default, encode, None if self.validate is None else validate)
 
 
 def stored_names(model: Any) -> dict[str, str]:
@@ -209,13 +297,34 @@ def stored_names(model: Any) -> dict[str, str]:
         return dict(zip(model.__struct_encode_fields__, model.__struct_fields__, strict=True))
     if dataclasses.is_dataclass(model):
         return {each.name: each.name for each in dataclasses.fields(model)}
-    return {name: name for name in model.__annotations__} if hasattr(model, "__total__") else {}
+    return {name: name for name in model.__annotations__} if is_typed_dict(model) else {}
+
+
+def _names_of(model: Any) -> dict[str, str]:
+    if not is_pydantic(model):
+        return {attribute: name for name, attribute in stored_names(model).items()}
+    codec = codec_of(model)
+    computed = model.__pydantic_decorators__.computed_fields.items()
+    names = {name: codec.stored_name(name, each.info) for name, each in computed}
+    # An own __init__ may accept only the aliases, under which the fields are then stored.
+    if not getattr(model, "__pydantic_custom_init__", False):
+        for name, field in codec.fields.items():
+            names |= dict.fromkeys(codec.names_of(name), codec.stored_name(name, field))
+    return names | {name: name for name in codec.names}
+
+
+def _item_hints(hint: Any) -> list[Any]:
+    if hasattr(hint, "_fields"):  # a NamedTuple
+        with suppress(NameError):
+            return list(hints_of(hint).values())
+    return [each for each in get_args(hint) if each is not ...]
 
 
 def _in_pydantic(default: Default | None, value: Any) -> Any:
     return stored(value, default, in_pydantic=True)
 
 
+@lru_cache(maxsize=512)
 def _validator(kind: type) -> Callable[[Any], Any]:
     import pydantic
 
@@ -231,7 +340,7 @@ def _alternatives(hint: Any) -> Iterator[Any]:
         yield from _alternatives(hint.__supertype__)
     elif type(hint).__name__ == "TypeAliasType":
         yield from _alternatives(hint.__value__)
-    elif origin in WRAPPERS:
+    elif is_qualified(hint):
         yield from _alternatives(get_args(hint)[0])
     elif origin in UNIONS:
         for each in get_args(hint):

@@ -150,6 +150,7 @@ class PydanticCodec:
         configs = [config, *(node["config"] for node in nodes if node.get("config"))]
         self._bytes_modes = {each.get("val_json_bytes", "utf8") for each in configs}
         self._has_serializers = "json" in kinds or any("serialization" in node for node in nodes)
+        self._validators: dict[str, Any] = {}
         self._validation: dict[str, Any] = {}
         if tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11):
             self._validation["by_name"] = True
@@ -160,6 +161,19 @@ class PydanticCodec:
         """Return the name under which a field is stored."""
         alias = getattr(field, "serialization_alias", field.alias)
         return alias if alias and self._stores_aliases else name
+
+    def names_of(self, name: str) -> frozenset[str]:
+        """Return the attribute name of a field and all its aliases."""
+        field = self.fields[name]
+        choices = getattr(field.validation_alias, "choices", [field.validation_alias])
+        names = (name, field.alias, field.serialization_alias, *choices)
+        return frozenset(each for each in names if isinstance(each, str))
+
+    def validate_field(self, name: str, value: Any) -> Any:
+        """Validate a value as one field does, without the validators of the entire model."""
+        if name not in self._validators:
+            self._validators[name] = _field_validator(self._adapter.core_schema, self._model, name)
+        return self._validators[name].validate_python(value, strict=False, **self._validation)
 
     def input_name(self, name: str) -> str:
         """Return a name under which validation finds a field."""
@@ -280,6 +294,22 @@ def _nodes(schema: Any, seen: set[int]) -> Iterator[dict[str, Any]]:
             yield schema
         for each in schema.values() if isinstance(schema, dict) else schema:
             yield from _nodes(each, seen)
+
+
+def _field_validator(schema: Any, model: Any, name: str) -> Any:
+    """Build a validator from a field's part of a core schema. Raises LookupError if it has none."""
+    from pydantic_core import SchemaValidator
+
+    own = [node for node in _nodes(schema, set()) if node.get("cls") is model][0]
+    part = own["schema"]
+    if not own.get("root_model"):
+        while "fields" not in part:  # below the model's validators
+            part = part["schema"]
+        fields = part["fields"]
+        named = fields if isinstance(fields, dict) else {each["name"]: each for each in fields}
+        part = named[name]["schema"]
+    whole = {**schema, "schema": part} if schema["type"] == "definitions" else part
+    return SchemaValidator(whole, own.get("config"))
 
 
 def _rejects_its_computed_fields(node: Mapping[str, Any]) -> bool:

@@ -26,7 +26,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.methods import METHODS, Call
 from velocity.py.language.id_field import ID
-from velocity.py.language.updates import Change
+from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
 
 T = TypeVar("T")
@@ -34,7 +34,7 @@ Convert = Callable[[Document], T]
 
 _LOCAL = {
     name: dataclasses.replace(METHODS[name], push_down=False)
-    for name in ("find_one_and_update", "find_one_and_delete", "pop", "popitem")
+    for name in ("find_one_and_update", "find_one_and_delete", "pop", "popitem", "update_where")
 }
 
 
@@ -66,20 +66,65 @@ def take(
 
 
 @dataclasses.dataclass(frozen=True)
-class Claim:
-    """The arguments of `find_one_and_update`, in their stored form.
+class Upsert:
+    """The insert that a write by filter makes if nothing matches.
 
     Attributes:
-        seed: For an upsert, the filter from which to build the document. Otherwise None.
-        new_id: Generates the id of that document.
+        seed: The filter from which to build the document.
+        new_id: Generates the document's id.
+        complete: Returns its fields with their defaults, or raises SchemaError.
     """
+
+    seed: Mapping[str, Any]
+    new_id: Callable[[], str]
+    complete: Callable[[Document], dict[str, Any]]
+
+    def document(self, change: Change) -> Document:
+        """Return the document to insert."""
+        seed = self.seed
+        if change.new_id is None and ID not in equalities(seed):
+            seed = {**seed, ID: self.new_id()}
+        new = new_document(seed, change)
+        return Document(new.id, self.complete(new))._as_version(1)
+
+    def insert(
+        self, collection: Collection, filter: Any, new: Document, ttl: TimeToLive | None = None
+    ) -> bool:
+        """Insert a document unless another one matches the filter. Never change that one."""
+        try:
+            if ID in equalities(self.seed):
+                collection.insert(new.id, new.fields, ttl=ttl)
+                return True
+            update = {"$set": {ID: new.id}, "$setOnInsert": new.fields}  # fails on a match
+            old = collection.find_one_and_update(filter, update, None, True, False, ttl=ttl)
+            return old is None
+        except QueryError as error:
+            if "id cannot be changed" not in str(error):
+                raise
+        except (DuplicateKeyError, UniqueError):
+            if collection.find_one(filter) is None:
+                raise
+        return False
+
+    def update_where(self, collection: Collection, filter: Any, update: Any, **options: Any) -> int:
+        """Update the matching documents, or else insert one."""
+        while not (count := collection.update_where(filter, update, **options)):
+            check()
+            change = read_update(update, filter, options.get("array_filters"))
+            if self.insert(collection, filter, self.document(change)):
+                return 1
+        return count
+
+
+@dataclasses.dataclass(frozen=True)
+class Claim:
+    """The arguments of `find_one_and_update`, in their stored form."""
 
     filter: Mapping[str, Any]
     sort: Any
     update: Any
     array_filters: Any
-    seed: Mapping[str, Any] | None
-    new_id: Callable[[], str]
+    upsert: Upsert | None
     return_new: bool
     ttl: TimeToLive | None
 
@@ -101,43 +146,12 @@ class Claim:
                     continue
                 return instance
             change = update.change()
-            if self.seed is None:
+            if self.upsert is None:
                 return None
-            new = self._inserted(collection, self.seed, change)
+            new = self.upsert.document(change)
             inserted = _checked(convert, new) if self.return_new else None
-            if self._insert(collection, filter, new, by_id=ID in equalities(self.seed)):
+            if self.upsert.insert(collection, filter, new, self.ttl):
                 return inserted
-
-    def _insert(
-        self, collection: Collection, filter: Mapping[str, Any], new: Document, by_id: bool
-    ) -> bool:
-        """Insert a document unless another one matches the filter. Never change that one."""
-        try:
-            if by_id:
-                collection.insert(new.id, new.fields, ttl=self.ttl)
-                return True
-            update = {"$set": {ID: new.id}, "$setOnInsert": new.fields}  # fails on a match
-            old = collection.find_one_and_update(filter, update, None, True, False, ttl=self.ttl)
-            return old is None
-        except QueryError as error:
-            if "id cannot be changed" not in str(error):
-                raise
-        except (DuplicateKeyError, UniqueError):
-            if collection.find_one(filter) is None:
-                raise
-        return False
-
-    def _inserted(
-        self, collection: Collection, seed: Mapping[str, Any], change: Change
-    ) -> Document:
-        """Return the document that the upsert inserts, with the defaults of the schema."""
-        if change.new_id is None and ID not in equalities(seed):
-            seed = {**seed, ID: self.new_id()}
-        new = new_document(seed, change)
-        fields = collection._backend.validate(
-            ("insert", collection, new.id, new.fields, None, None)
-        )
-        return Document(new.id, fields)._as_version(1)
 
 
 def _checked(convert: Convert[T], document: Document) -> T:

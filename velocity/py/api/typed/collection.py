@@ -19,23 +19,23 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import check_write
-from velocity._core.errors import NotFoundError, QueryError, SchemaError
+from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.usage import forwarder
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level, Objects, SearchFields
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
 from velocity.py.api.methods import Timeout
-from velocity.py.api.typed.claims import Claim, run_as, take
-from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update
+from velocity.py.api.typed.claims import Claim, Upsert, run_as, take
+from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
-from velocity.py.api.typed.pipelines import stored_pipeline
+from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.updates import stored_array_filters, stored_update
 from velocity.py.api.usage import checks_arguments
 from velocity.py.embedded.indexes import IndexFields
 from velocity.py.language.arguments import SortOrder
-from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import Place
@@ -84,7 +84,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     """
 
     def __init__(self, collection: Collection, binding: Binding[T]) -> None:
-        super().__init__(collection.name, binding, set())
+        super().__init__(collection, binding, set())
         self.untyped = collection
         self._read_definition()
 
@@ -156,9 +156,15 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> str:
         """Build an index on the stored values of fields. See `Collection.create_index`."""
         where = stored_filter(self._scope, where, literal=True)
-        name = self.untyped.create_index(fields, unique, where, name)
+        name = self.untyped.create_index(self._index_fields(fields), unique, where, name)
         self._read_definition()
         return name
+
+    def _index_fields(self, fields: Any) -> Any:
+        if isinstance(fields, str):
+            return stored_projection(self._scope, [fields])[0]
+        is_list = isinstance(fields, (list, tuple))  # or a pair of a path and a direction
+        return tuple(map(self._index_fields, fields)) if is_list else fields
 
     def drop_index(self, name: str) -> None:
         """Drop an index. See `Collection.drop_index`."""
@@ -178,6 +184,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Insert several instances atomically, as `add` does. See `Collection.add_many`."""
         ids: list[str] = []
 
+        @forwarder
         def pairs() -> Iterator[tuple[str, Any]]:
             for id, fields in map(self._new_pair, documents):
                 ids.append(id)
@@ -325,8 +332,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Iterate over the matching instances in batches. See `Collection.cursor`."""
         options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
         filter, sort = self._query(filter, sort)
+        fields, convert = self._projection(fields)
         cursor: Cursor[Any] = self.untyped.cursor(filter, sort, limit, offset, fields, **options)
-        cursor._convert = self._convert
+        cursor._convert = convert
         return cursor
 
     def distinct(
@@ -419,8 +427,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     def _returned(self, fields: Iterable[str] | None) -> Callable[[Document], T]:
         if fields is None:
             return self._convert
+        fields, convert = self._projection(fields)
         part: Any = returned_part(fields)
-        return lambda document: self._convert(part(document))
+        return lambda document: convert(part(document))
+
+    def _upsert(self, filter: Filter) -> Upsert:
+        seed = stored_filter(self._scope, filter or {}, literal=True)
+        return Upsert(seed, self._binding.new_id, self._completed)
 
     @checks_arguments
     @forwarder
@@ -448,8 +461,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             *self._query(filter, sort),
             stored_update(scope, update),
             stored_array_filters(scope, update, array_filters),
-            stored_filter(scope, filter or {}, literal=True) if upsert else None,
-            self._binding.new_id,
+            self._upsert(filter) if upsert else None,
             return_new,
             ttl,
         )
@@ -494,28 +506,17 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> int:
         """Atomically update all matching documents. See `Collection.update_where`.
 
-        The results are not validated against the type until the documents are read.
+        The results are not validated against the type until the documents are read. An upsert
+        inserts a valid document with all defaults, or raises `SchemaError`.
         """
-        matching = self._filter(filter)
-        if upsert and (
-            matching != stored_filter(self._scope, filter, literal=True)
-            or not (self._binding.has_text_ids or names_id(matching or {}))
-        ):
-            raise QueryError(
-                "update_where cannot upsert with a Decimal in the filter, or generate an id that "
-                "is not a string. Use find_one_and_update"
-            )
-        return self._call(
-            "update_where",
-            int,
-            matching,
-            stored_update(self._scope, fields),
-            limit=limit,
-            upsert=upsert or None,
-            array_filters=stored_array_filters(self._scope, fields, array_filters),
-            consistency=consistency,
-            timeout=timeout,
-        )
+        matching, update = self._filter(filter), stored_update(self._scope, fields)
+        filters = stored_array_filters(self._scope, fields, array_filters)
+        options = given({"limit": limit, "array_filters": filters})
+        if upsert and limit != 0:
+            run = partial(self._upsert(filter).update_where, filter=matching, update=update)
+            return self._atomic("update_where", partial(run, **options), consistency, timeout)
+        options |= {"consistency": consistency, "timeout": timeout}
+        return self._call("update_where", int, matching, update, **options)
 
     @forwarder
     def delete_where(
@@ -576,10 +577,9 @@ def _distinct(place: Place, are_integer_ids: bool, stored: list[Any]) -> list[An
     if are_integer_ids:
         return sorted(map(int, stored))
     values = [place.element.decode(each) for each in stored]
-    if place.unordered is not None:
-        values = list(dict.fromkeys(values)) if place.unordered is Decimal else values
+    if (kind := next(filter(place.misorders, place.classes), None)) is not None:
+        values = list(dict.fromkeys(values)) if kind is Decimal else values
         with suppress(TypeError, ArithmeticError):  # some have another type, or are NaN
-            kind = place.unordered
             values = sorted(
                 values, key=lambda each: (True, each) if type(each) is kind else (False,)
             )

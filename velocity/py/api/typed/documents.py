@@ -3,24 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 from uuid import UUID
 
 from velocity._core.document import Document
-from velocity._core.errors import SchemaError
+from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.usage import check_same_id, forwarder
-from velocity.py.api.collection import Filter, Level, Objects
+from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed.filters import stored_filter, stored_sort
+from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
 from velocity.py.api.typed.scope import Scope
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields, stored_update
 from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
+from velocity.py.language.id_field import ID
+from velocity.py.language.updates import read_update
+from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
-from velocity.py.schema.binding import Binding
+from velocity.py.schema.binding import PARTIAL, Binding
 
 if TYPE_CHECKING:
     from velocity.py.api.transaction import Transaction
@@ -40,11 +45,12 @@ class TypedDocuments(Generic[T]):
         type: The type of the instances.
     """
 
-    def __init__(self, name: str, binding: Binding[T], kept: set[str]) -> None:
+    def __init__(self, collection: Collection, binding: Binding[T], kept: set[str]) -> None:
+        name = collection.name
         self.type = binding.model
-        self._name, self._binding = name, binding
+        self._collection, self._name, self._binding = collection, name, binding
         self._kept = kept  # the id field and version field, if they are also stored
-        self._scope = Scope(binding.root, binding.default, binding)
+        self._scope = Scope(binding.root, binding.default, binding, source=(name, binding))
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
 
     def _method(self, name: str) -> Callable[..., Any]:
@@ -80,9 +86,23 @@ class TypedDocuments(Generic[T]):
             check_same_id(id, binding.own_id(value))
         return id, binding.fields(self._name, id, value, self._kept, new=False)
 
+    @forwarder
     def _new_pair(self, value: T) -> tuple[str, Any]:
         id = self._binding.own_id(value) or self._binding.new_id()
         return id, self._binding.fields(self._name, id, value, self._kept, new=True)
+
+    def _completed(self, new: Document) -> Any:
+        """Return the fields for an upsert to insert, with the schema's and the type's defaults."""
+        schema = self._collection.schema
+        declared = {} if schema is None else schema.fields
+        defaults = {name: each.default for name, each in declared.items()}
+        return self._binding.completed(self._name, new.id, given(defaults) | new.fields, self._kept)
+
+    def _projection(self, fields: Any) -> tuple[Any, Callable[[Document], T]]:
+        """Return the stored form of `fields`, and the conversion of the results."""
+        if fields is None or fields == {}:
+            return fields, self._convert
+        return stored_projection(self._scope, fields), partial(self._binding.part, self._name)
 
     def _filter(self, filter: Filter) -> Any:
         return stored_filter(self._scope, filter)
@@ -178,19 +198,19 @@ class TypedDocuments(Generic[T]):
     ) -> int:
         """Atomically change fields of a document. See `Collection.update`.
 
-        The result is not validated against the type until the document is read.
+        The result is not validated against the type until the document is read, unless it is
+        inserted. An upsert inserts a valid document with all defaults, or raises `SchemaError`.
         """
         key = self._binding.key(id)
-        return self._call(
-            "update",
-            int,
-            key,
-            stored_update(self._scope, fields, key),
-            upsert=upsert or None,
-            ttl=ttl,
-            array_filters=stored_array_filters(self._scope, fields, array_filters),
-            consistency=consistency,
-        )
+        update = stored_update(self._scope, fields, key)
+        filters = stored_array_filters(self._scope, fields, array_filters)
+        options = {"ttl": ttl, "consistency": consistency}
+        while True:  # an upsert takes several calls, of which exactly one takes effect
+            with suppress(*[NotFoundError] if upsert else []):
+                return self._call("update", int, key, update, array_filters=filters, **options)
+            new = new_document({ID: key}, read_update(update, None, filters))
+            with suppress(DuplicateKeyError):
+                return self._call("insert", int, key, self._completed(new), **options)
 
     @forwarder
     def delete(self, id: Id, *, consistency: Level = None) -> bool:
@@ -211,14 +231,22 @@ class TypedDocuments(Generic[T]):
         """Write a document if it is as expected. See `Collection.compare_and_swap`.
 
         `expected` and `value` are instances, or dicts of some fields. Without `expected_version`,
-        the version field of `expected` specifies it, or without `expected` that of `value`.
+        the version field of `expected` specifies it, or else that of `value`.
+
+        Raises:
+            SchemaError: `value` has a version field, and was read with `fields`.
         """
         if isinstance(id, CASRequest):
             request: list[Any] = [*vars(id).values(), consistency]
             return self.compare_and_swap(*request)
         binding, key = self._binding, self._binding.key(id)
+        if binding.own_version(value) == PARTIAL:
+            raise SchemaError(
+                "value was read with fields=, and would reset the other fields to their defaults. "
+                "Read the entire document, or pass a dict of the fields to change"
+            )
         if expected_version is None:
-            expected_version = binding.own_version(value if expected is None else expected)
+            expected_version = binding.own_version(expected) or binding.own_version(value)
         is_insert = expected is None and not expected_version
         fields: Any = value
         if isinstance(value, Mapping) and not (replace or is_insert):
@@ -230,7 +258,7 @@ class TypedDocuments(Generic[T]):
             "compare_and_swap",
             lambda result: TypedCASResult(result, read),
             key,
-            None if expected is None else stored_fields(self._scope, expected, key),
+            None if expected is None else stored_fields(self._scope, expected, key, False),
             fields,
             expected_version,
             replace,
@@ -269,9 +297,10 @@ class TypedDocuments(Generic[T]):
 
         A field that `fields` omits needs a default value in the type.
         """
+        fields, convert = self._projection(fields)
         return self._call(
             "find",
-            partial(TypedResult._of, convert=self._convert),
+            partial(TypedResult._of, convert=convert),
             *self._query(filter, sort),
             limit,
             offset,
@@ -291,9 +320,14 @@ class TypedDocuments(Generic[T]):
         timeout: Timeout = None,
     ) -> T | None:
         """Return the first matching instance, or None. See `Collection.find_one`."""
+        fields, convert = self._projection(fields)
         options = {"fields": fields, "consistency": consistency, "timeout": timeout}
-        convert: Callable[[Any], T | None] = self._optional
-        return self._call("find_one", convert, *self._query(filter, sort), **options)
+        return self._call(
+            "find_one",
+            lambda document: None if document is None else convert(document),
+            *self._query(filter, sort),
+            **options,
+        )
 
     def count(
         self, filter: Filter = None, *, consistency: Level = None, timeout: Timeout = None
@@ -313,7 +347,7 @@ class TypedTransaction(TypedDocuments[T]):
     """
 
     def __init__(self, of: TypedDocuments[T], transaction: Transaction) -> None:
-        super().__init__(of._name, of._binding, of._kept)
+        super().__init__(of._collection, of._binding, of._kept)
         self._transaction = transaction
 
     def _method(self, name: str) -> Callable[..., Any]:

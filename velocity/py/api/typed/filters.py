@@ -5,19 +5,21 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.foreign import fields_of
 from velocity.py.api.typed import decimals
-from velocity.py.api.typed.expressions import stored_expression
-from velocity.py.api.typed.scope import Scope, limits_depth, require_order
+from velocity.py.api.typed.expressions import ordinary
+from velocity.py.api.typed.scope import Scope, limits_depth, range_bound, require_order
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
+from velocity.py.schema.coercion import stored_value
 from velocity.py.schema.places import LISTS, Place
 
-_ORDERED = frozenset({"$gt", "$gte", "$lt", "$lte", "$mod"})
+_RANGES = frozenset({"$gt", "$gte", "$lt", "$lte"})
+_ON_STORED_FORM = frozenset({"$exists", "$type", "$size", "$regex", "$options"})
+_NUMERIC_KEYWORDS = re.compile("'(minimum|maximum|multipleOf)':")  # of $jsonSchema
 
 
 @limits_depth
@@ -34,13 +36,15 @@ def stored_filter(scope: Scope, filter: Any, literal: bool = False) -> Any:
         if name in BRANCHES and isinstance(value, (list, tuple)):
             made[name] = [stored_filter(scope, each, literal) for each in value]
         elif name == "$expr":
-            made[name] = stored_expression(scope, value)
+            made[name] = ordinary(scope, name, value)
         elif not isinstance(name, str) or name.startswith("$"):
+            if name == "$jsonSchema" and _NUMERIC_KEYWORDS.search(repr(value)):
+                require_order("a numeric keyword of $jsonSchema", "$$ROOT", scope.root)
             made[name] = scope.plain(value)
         else:
             path, place = scope.locate(name)
             condition = stored_condition(scope, name, place, value, literal)
-            if path in made:  # the id, under another of its names
+            if path in made:  # under another of its names
                 more.append({path: condition})
             else:
                 made[path] = condition
@@ -57,10 +61,8 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
         return _operand(place, given) if spellings is None else {"$in": spellings}
     made: dict[str, Any] = {}
     for operator, value in given.items():
-        if operator in _ORDERED:
-            require_order(operator, path, place, value)
-            _require_time_zone(operator, path, place, value)
-            made[operator] = scope.plain(value) if operator == "$mod" else place.encode(value)
+        if operator in _RANGES:
+            made[operator] = range_bound(operator, path, place, value)
         elif operator == "$not":
             made[operator] = stored_condition(scope, path, place, value, literal)
         elif operator == "$elemMatch":
@@ -74,6 +76,8 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
         elif operator in ("$in", "$nin", "$all") and isinstance(value, LISTS):
             _add_list(made, path, operator, _listed(scope, path, place, operator, value, literal))
         else:
+            if operator not in _ON_STORED_FORM:
+                require_order(operator, path, place, value)
             made[operator] = scope.plain(value)
     return made
 
@@ -98,21 +102,12 @@ def stored_sort(scope: Scope, sort: Any) -> Any:
 
 def reject_decimals(operation: str, path: str, place: Place, value: Any) -> None:
     """Raise QueryError for a comparison that would tell 1.0 from 1.00."""
-    if _has_decimal(value) and _as_text(place):
+    is_empty = value is None or (isinstance(value, (Mapping, *LISTS)) and not value)
+    if (Decimal in place.as_text and not is_empty) or (_has_decimal(value) and _as_text(place)):
         raise QueryError(
             f"{operation} is not supported on {path!r}, because Decimal values are stored as "
             "strings, in which 1.0 differs from 1.00. Use a filter on each Decimal field"
         )
-
-
-def _require_time_zone(operator: str, path: str, place: Place, value: Any) -> None:
-    """A naive datetime is stored as a string, and would silently match no aware one."""
-    if isinstance(value, datetime) and value.tzinfo is None:
-        if not any(kind.__name__ == "NaiveDatetime" for kind in place.classes):
-            raise QueryError(
-                f"{operator} on {path!r} requires a datetime with a time zone, unless the field's "
-                "type is pydantic.NaiveDatetime. Use datetime.now(timezone.utc) or set tzinfo"
-            )
 
 
 def _has_decimal(value: Any) -> bool:
@@ -128,7 +123,7 @@ def _as_text(place: Place) -> bool:
 
 
 def _operand(place: Place, value: Any) -> Any:
-    return value if isinstance(value, re.Pattern) else place.encode(value)
+    return value if isinstance(value, re.Pattern) else stored_value(place, value)
 
 
 def _listed(
@@ -158,7 +153,8 @@ def _spellings(path: str, place: Place, value: Any) -> list[Any] | None:
     number = value
     if not isinstance(value, Decimal):
         if type(value) not in (int, float, str):
-            reject_decimals("comparing a list or an object", path, place, value)
+            if isinstance(value, (Mapping, *LISTS)) or fields_of(value) is not None:
+                reject_decimals("comparing a list or an object", path, place, value)
             return None
         if Decimal not in place.classes or (type(value) is str and len(place.classes) > 1):
             return None

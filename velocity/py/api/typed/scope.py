@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import date, datetime
+from decimal import Decimal
 from functools import wraps
 from typing import Any, ParamSpec
 
 from velocity._core.errors import QueryError
 from velocity._core.foreign import Default, plain
+from velocity.py.api.typed.shapes import Shaped, place_of
 from velocity.py.language.id_field import ID
 from velocity.py.schema.binding import Binding
+from velocity.py.schema.coercion import coerced
 from velocity.py.schema.places import Place
+from velocity.py.schema.stored import PRIMITIVES
 from velocity.py.schema.text_types import written
 
 P = ParamSpec("P")
+
+_AWARE = {"datetime", "AwareDatetime", "PastDatetime", "FutureDatetime"}
+_WITHOUT_ZONE = {"NaiveDatetime", "date", "PastDate", "FutureDate"}
 
 
 class _IdPlace(Place):
@@ -23,7 +31,7 @@ class _IdPlace(Place):
     def __init__(self, binding: Binding[Any], by_field: bool) -> None:
         super().__init__([], binding.default)
         self._key = binding.key
-        self.unordered = int if by_field and binding.has_integer_ids else None
+        self.as_text = frozenset([int] if by_field and binding.has_integer_ids else [])
 
     def encode(self, value: Any) -> Any:
         return super().encode(self._key(value))
@@ -37,32 +45,43 @@ class Scope:
         root: Their place.
         default: The database's `default` function.
         binding: Set if they are documents, which have an id field and a version field.
-        named: The places of top-level names that `root` does not describe.
+        variables: The places of the variables of expressions.
+        source: The name and the binding of the typed collection.
     """
 
     root: Place
     default: Default | None
     binding: Binding[Any] | None = None
-    named: Mapping[str, Place] = field(default_factory=dict)
+    variables: Mapping[str, Place] = field(default_factory=dict)
+    source: tuple[str, Binding[Any]] | None = None
 
     def locate(self, path: str) -> tuple[str, Place]:
         """Return the stored path and its place. Raises QueryError for the version field."""
-        first, _, rest = path.partition(".")
-        if first in self.named:
-            return path, self.named[first].at(rest) if rest else self.named[first]
-        if (binding := self.binding) is not None:
-            if path == ID or (binding.id and path in binding.id.aliases):
-                return ID, _IdPlace(binding, by_field=path != ID)
-            if binding.version and path in binding.version.aliases:
-                raise QueryError(
-                    f"{path!r} is the document's version, which cannot be queried or updated. Use "
-                    "compare_and_swap for a write that depends on it"
-                )
-        return path, self.root.at(path)
+        binding = self.binding
+        if binding is None or not self.is_special(path):
+            return self.root.resolve(path)
+        if binding.version and path in binding.version.aliases:
+            raise QueryError(
+                f"{path!r} is the document's version, which cannot be queried or updated. Use "
+                "compare_and_swap for a write that depends on it"
+            )
+        return ID, _IdPlace(binding, path != ID) if self.is_special(ID) else self.root.at(ID)
+
+    def is_special(self, path: str) -> bool:
+        """Whether a path stands for the document's id or version."""
+        if self.binding is None or (isinstance(self.root, Shaped) and path in self.root.members):
+            return False
+        return path == ID or any(path in each.aliases for each in self.binding.specials)
 
     def below(self, place: Place) -> Scope:
         """Return the scope of the objects at a place."""
-        return Scope(place, self.default)
+        return replace(self, root=place, binding=None)
+
+    def of_collection(self, name: Any) -> Scope:
+        """Return the scope of a collection's documents. The types of others are not known."""
+        if self.source is None or name != self.source[0]:
+            return self.below(self.unknown())
+        return replace(self, root=self.source[1].root, binding=self.source[1])
 
     def unknown(self) -> Place:
         """Return a place that the model does not describe."""
@@ -86,13 +105,40 @@ def limits_depth(convert: Callable[P, Any]) -> Callable[P, Any]:
     return call
 
 
-def require_order(operation: str, path: str, place: Place, operand: Any = None) -> None:
+def require_order(operation: str, subject: Any, place: Place, operand: Any = None) -> None:
     """Raise QueryError unless the stored values at a place compare as the model's values do."""
-    kind = place.unordered
-    if kind is None and operand is not None and place.misorders(type(operand)):
-        kind = type(operand)
-    if kind is not None:
+    kinds = place.as_text
+    if not kinds and operand is not None and type(operand) not in PRIMITIVES:
+        given = {type(operand), *place_of(operand, place.default).as_text}
+        kinds = frozenset(filter(place.misorders, given))
+    if kinds:
         raise QueryError(
-            f"{operation} is not supported on {path!r}, because its {kind.__name__} values are "
-            "stored as strings. Store a number in a field for it, such as an amount in cents"
+            f"{operation} is not supported on {subject!r:.80}, because its "
+            f"{min(each.__name__ for each in kinds)} values are stored as strings. Store a number "
+            "in a field for it, such as an amount in cents"
         )
+
+
+def require_equality(operation: str, subject: Any, place: Place) -> None:
+    """Raise QueryError if equal values can have different stored forms, such as 1.0 and 1.00."""
+    if Decimal in place.as_text:
+        require_order(operation, subject, place)
+
+
+def range_bound(operator: str, subject: Any, place: Place, given: Any) -> Any:
+    """Return the stored form of a bound. Raises QueryError if it is not comparable."""
+    require_order(operator, subject, place, given)
+    value, names = coerced(place, given), {kind.__name__ for kind in place.classes}
+    is_aware = bool(names) and names <= _AWARE
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        if names and names <= _WITHOUT_ZONE:
+            raise QueryError(
+                f"{operator} on {subject!r:.80} requires a {min(names)}, got {given!r:.80}"
+            )
+    elif "NaiveDatetime" not in names and isinstance(value, (date, str) if is_aware else datetime):
+        raise QueryError(
+            f"{operator} on {subject!r:.80} requires a datetime with a time zone, got "
+            f"{given!r:.80}. If the field's values have no time zone, change its type to "
+            "pydantic.NaiveDatetime instead, because a bound with a time zone matches none of them"
+        )
+    return place.encode(value)

@@ -8,14 +8,17 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
+from velocity.py.api.typed.expressions import stored_order
 from velocity.py.api.typed.filters import element_condition, reject_decimals, stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth, require_order
+from velocity.py.api.typed.shapes import Shaped
 from velocity.py.language.arguments import has_operators
+from velocity.py.schema.coercion import by_name, stored_object, stored_value
 from velocity.py.schema.places import LISTS, Place
-from velocity.py.schema.stored import stored
+from velocity.py.schema.stored import codec_of, is_pydantic, stored
 
-_ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul"})
+_ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul", "$bit"})
 
 
 @limits_depth
@@ -28,28 +31,39 @@ def stored_update(scope: Scope, update: Any, id: str | None = None) -> Any:
     made = {}
     for operator, changes in update.items():
         if isinstance(changes, Mapping) and all(isinstance(name, str) for name in changes):
-            made[operator] = dict(_change(scope, operator, *each) for each in changes.items())
+            made[operator] = by_name(_change(scope, operator, *each) for each in changes.items())
         else:
             made[operator] = scope.plain(changes)
     return made
 
 
-def stored_fields(scope: Scope, fields: Any, id: str | None) -> Any:
+def stored_fields(scope: Scope, fields: Any, id: str | None, assigned: bool = True) -> Any:
     """Return the stored form of some top-level fields, without the id and the version."""
     binding = scope.binding
     assert binding is not None
     if isinstance(fields, Document):
         fields = fields.fields
-    if isinstance(fields, Mapping):
-        made = {name: scope.root.at(str(name)).encode(each) for name, each in fields.items()}
-    else:
-        made = stored(fields, scope.default)
-    if not binding.specials or not isinstance(made, dict):
-        return made
     if (own := binding.own_id(fields)) not in (None, id):
         raise QueryError(f"a document's id cannot be changed (to {own!r:.80})")
+    if isinstance(fields, Mapping):
+        made = stored_object(scope.root, fields, assigned)
+    elif not isinstance(made := stored(fields, scope.default), dict):
+        return made
+    elif not binding.is_instance(fields):
+        unset = _unset_names(fields) if assigned else ()
+        given = {name: each for name, each in made.items() if each is not None or name not in unset}
+        made = stored_object(scope.root, given, assigned)
     names = {name for each in binding.specials for name in each.aliases}
     return {name: each for name, each in made.items() if name not in names}
+
+
+def _unset_names(patch: Any) -> set[str]:
+    """Return the stored names of the fields that a pydantic instance was built without."""
+    if not is_pydantic(type(patch)) or not hasattr(patch, "model_fields_set"):
+        return set()
+    codec = codec_of(type(patch))
+    unset = codec.fields.keys() - patch.model_fields_set
+    return {codec.stored_name(name, codec.fields[name]) for name in unset}
 
 
 def stored_array_filters(scope: Scope, update: Any, filters: Any) -> Any:
@@ -63,7 +77,7 @@ def stored_array_filters(scope: Scope, update: Any, filters: Any) -> Any:
         for path in map(str, changes)
         for match in re.finditer(r"\$\[(\w+)\]", path)
     }
-    elements = Scope(scope.unknown(), scope.default, None, named)
+    elements = scope.below(Shaped(scope.unknown(), named))
     return [stored_filter(elements, each) for each in filters]
 
 
@@ -71,28 +85,29 @@ def _change(scope: Scope, operator: str, name: str, value: Any) -> tuple[str, An
     path, place = scope.locate(name)
     if operator in _ARITHMETIC:
         require_order(operator, name, place, value)
-    if operator in _ARITHMETIC or operator in ("$set", "$setOnInsert"):
+    if operator in ("$set", "$setOnInsert", "$min", "$max"):
+        return path, stored_value(place, value, assigned=True)
+    if operator in ("$inc", "$mul"):
         return path, place.encode(value)
+    if operator == "$rename" and isinstance(value, str):
+        return path, scope.locate(value)[0]
     if operator == "$pull":
         return path, element_condition(scope, name, place, value, literal=False)
     if operator in ("$addToSet", "$pullAll"):
         reject_decimals(operator, name, place, value)
     if operator == "$pullAll" and isinstance(value, LISTS):
-        return path, [place.element.encode(each) for each in value]
+        return path, [stored_value(place.element, each) for each in value]
     if operator in ("$push", "$addToSet"):
-        return path, _pushed(scope, name, place.element, value)
+        return path, _pushed(scope, place.element, value)
     return path, scope.plain(value)
 
 
-def _pushed(scope: Scope, path: str, element: Place, value: Any) -> Any:
+def _pushed(scope: Scope, element: Place, value: Any) -> Any:
     if not has_operators(value):
-        return element.encode(value)
+        return stored_value(element, value, assigned=True)
     made = dict(value)
     if isinstance(value.get("$each"), LISTS):
-        made["$each"] = [element.encode(each) for each in value["$each"]]
-    if isinstance(order := value.get("$sort"), Mapping):
-        for name in map(str, order):
-            require_order("$sort", f"{path}.{name}", element.at(name))
-    elif order is not None:
-        require_order("$sort", path, element)
+        made["$each"] = [stored_value(element, each, assigned=True) for each in value["$each"]]
+    if "$sort" in value:
+        made["$sort"] = stored_order(scope.below(element), value["$sort"])
     return scope.plain(made)

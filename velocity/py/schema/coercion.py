@@ -1,0 +1,82 @@
+"""Converts the values of filters and updates as the fields of a model would read them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.errors import QueryError, SchemaError
+from velocity.py.schema.places import LISTS, Place
+from velocity.py.schema.stored import is_pydantic
+
+_REJECTED = (TypeError, ValueError, AttributeError, LookupError, ArithmeticError)  # by a validator
+
+
+def stored_value(place: Place, value: Any, assigned: bool = False) -> Any:
+    """Return the stored form of a value for a place. One that the field rejects is only encoded.
+
+    Args:
+        place: The field, or the list for an element.
+        value: A value of the field's type, or anything else that the field accepts.
+        assigned: The value will be written, so that validators also apply to one of the right type.
+    """
+    return place.encode(coerced(place, value, assigned))
+
+
+def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
+    """Like `stored_value`, without the encoding. An object keeps its undeclared fields."""
+    if type(value) in LISTS:
+        if place.element is place:
+            return value
+        return type(value)(coerced(place.element, each, assigned) for each in value)
+    if place.element is not place and not place.declares(value):
+        return coerced(place.element, value, assigned)
+    if isinstance(value, Mapping):
+        if not place.names:
+            return {name: coerced(place.values, each, assigned) for name, each in value.items()}
+        return stored_object(place, value, assigned)
+    if value is None or not place.classes or is_pydantic(type(value)):
+        return value
+    if place.declares(value) and (not assigned or len(set(place.classes)) > 1):
+        return value
+    for step in (_by_field, _by_type) if assigned else (_by_type, _by_field):
+        with suppress(SchemaError, *_REJECTED):
+            return step(place, value)
+    return value
+
+
+def stored_object(place: Place, fields: Mapping[Any, Any], assigned: bool) -> dict[Any, Any]:
+    """Return some fields of an object, with their stored names and values."""
+    found = ((place.child(name), each) for name, each in fields.items())
+    return by_name((name, stored_value(inner, each, assigned)) for (name, inner), each in found)
+
+
+def by_name(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+    """Return a dict. Raises QueryError if a field was given under two of its names."""
+    made = {}
+    for name, value in pairs:
+        if name in made:
+            raise QueryError(f"the field {name!r} is given more than once, under different names")
+        made[name] = value
+    return made
+
+
+def _by_field(place: Place, value: Any) -> Any:
+    """Return what a read would make of the value, unless the next read would change it again."""
+    if place.validate is None:
+        raise TypeError
+    made = place.validate(place.encode(value))
+    if made is not value and place.validate(place.encode(made)) != made:
+        raise ValueError
+    return made
+
+
+def _by_type(place: Place, value: Any) -> Any:
+    """Convert to the declared class. With a serializer, the value may be a stored form."""
+    if len(set(place.classes)) > 1 or place.declares(value):
+        raise TypeError
+    made = place.decode(value)
+    if made is value or place.encode(made) != place.undeclared.encode(made):
+        raise ValueError
+    return made
