@@ -108,6 +108,13 @@ def test_validation_error_identifies_the_document_and_field(db):
         db.collection("c", type=int)
 
 
+def test_upserts_store_the_defaults_at_any_consistency_level(db):
+    users = db.collection("c", type=User)
+    assert users.update_where({"name": "Anna"}, {"age": 1}, upsert=True) == 1
+    assert users.update("bo", {"name": "Bo"}, upsert=True) == 1
+    assert users.count({"level": Level.LOW}) == 2
+
+
 def test_typed_dicts(db):
     jobs = db.collection("c", type=Job)
     jobs["a"] = {"state": "waiting"}

@@ -28,6 +28,7 @@ from velocity.py.api.methods import METHODS, Call
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
+from velocity.py.records.enums import Consistency
 
 T = TypeVar("T")
 Convert = Callable[[Document], T]
@@ -96,6 +97,8 @@ class Upsert:
                 collection.insert(new.id, new.fields, ttl=ttl)
                 return True
             update = {"$set": {ID: new.id}, "$setOnInsert": new.fields}  # fails on a match
+            if collection.consistency is Consistency.EVENTUAL:  # which has no claims
+                return bool(collection.update_where(filter, update, upsert=True))
             old = collection.find_one_and_update(filter, update, None, True, False, ttl=ttl)
             return old is None
         except QueryError as error:
