@@ -45,6 +45,7 @@ def test_check_prints_lines_or_a_table(run, monkeypatch):
     assert (code, err) == (0, "")
     assert rows == [[name, "ok", *rows[0][2:]] for name in ("n1", "n2", "n3")]
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("NO_COLOR", "1")
     assert run("check")[1].split()[:5] == ["node", "status", "index", "checksum", "detail"]
 
 
