@@ -57,6 +57,7 @@ def parsed(text):
 def test_indexes(run):
     assert run("index", "create", "users", "age,-name") == "age_1_name_-1\n"
     assert run("index", "create", "users", '{"age": 1, "name": -1}') == "age_1_name_-1\n"
+    assert run("index", "create", "users", "age:1,name:-1") == "age_1_name_-1\n"
     assert run("index", "create", "users", "--", "-tags") == "tags_-1\n"
     partial = "--unique", "--where", '{"age": {"$gt": 18}}', "--name", "adults", "--json"
     assert parsed(run("index", "create", "users", '["age"]', *partial)) == [{"name": "adults"}]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import subprocess
@@ -133,6 +134,14 @@ def test_control_characters_are_escaped(capsys):
 def renderer(request, monkeypatch):
     if request.param == "plain":
         monkeypatch.setitem(sys.modules, "rich.console", None)
+
+
+def test_a_table_in_an_encoding_without_line_characters(renderer, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "12")
+    monkeypatch.setattr(sys, "stdout", out := io.TextIOWrapper(io.BytesIO(), "ascii"))
+    print_rows([{"n": "x" * 30}], leading=[{"id": "a"}])
+    out.seek(0)
+    assert out.read().split() == ["id", "n", "--", "--------", "a", "xxxxxxx~"]
 
 
 def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):

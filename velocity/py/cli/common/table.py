@@ -87,8 +87,13 @@ def _has_numbers(column: Sequence[Cell]) -> bool:
     return {cell.style for cell in column[1:] if cell.text not in ("", "null")} == {NUMBER}
 
 
+def _or_ascii(character: str, substitute: str) -> str:
+    """Return the substitute if the terminal's encoding lacks the character."""
+    return character if character.encode(sys.stdout.encoding or "utf-8", "ignore") else substitute
+
+
 def _with_rule(column: Sequence[Cell], width: int) -> list[Cell]:
-    return [column[0], Cell("─" * width, "dim"), *column[1:]]
+    return [column[0], Cell(_or_ascii("─", "-") * width, "dim"), *column[1:]]
 
 
 def _print_rich(console: Console, columns: Sequence[Sequence[Cell]], widths: list[int]) -> None:
@@ -101,7 +106,9 @@ def _print_rich(console: Console, columns: Sequence[Sequence[Cell]], widths: lis
     for row in zip(*map(_with_rule, columns, widths)):
         texts = [Text(cell.text, cell.style) for cell in row]
         for text, width in zip(texts, widths):
-            text.truncate(width, overflow="ellipsis")
+            if text.cell_len > width:
+                text.truncate(width - 1)
+                text.append(_or_ascii("…", "~"))
         grid.add_row(*texts)
     for line in console.render_lines(grid, pad=False):
         text = Text.assemble(*((part.text, part.style or "") for part in line))
@@ -123,6 +130,6 @@ def _fitted(text: str, width: int, right: bool) -> str:
     if width_of(text) > width:
         while width_of(text) > width - 1:
             text = text[:-1]
-        text += "…"
+        text += _or_ascii("…", "~")
     padding = " " * (width - width_of(text))
     return padding + text if right else text + padding

@@ -52,7 +52,7 @@ def add_commands(commands: Any) -> None:
     add_collection(parser)
     parser.add_argument(
         "fields",
-        help='fields to index, with - for descending: city,-age, or {"city": 1, "age": -1}',
+        help='fields to index, with - for descending: city,-age or age:-1 or {"age": -1}',
     )
     parser.add_argument("--unique", action="store_true", help="reject duplicate values")
     parser.add_argument(
@@ -109,7 +109,9 @@ def _texts(index: dict[str, Any]) -> list[str]:
 
 def run_create(options: argparse.Namespace) -> int:
     is_json = options.fields.lstrip().startswith(("{", "["))
-    fields = load_json(options.fields) if is_json else field_names(options.fields)
+    fields = (
+        load_json(options.fields) if is_json else list(map(_field, field_names(options.fields)))
+    )
     if isinstance(fields, dict):
         fields = list(fields.items())
     where = None if options.where is None else load_fields(options.where, "--where")
@@ -118,6 +120,11 @@ def run_create(options: argparse.Namespace) -> int:
         name = collection.create_index(fields, options.unique, where, options.name)
     print_result(options, {"name": name}, one_line(name))
     return 0
+
+
+def _field(text: str) -> str | tuple[str, int]:
+    name, _, direction = text.rpartition(":")
+    return (name, int(direction)) if name and direction in ("1", "-1") else text
 
 
 def run_drop(options: argparse.Namespace) -> int:
