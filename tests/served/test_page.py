@@ -166,7 +166,8 @@ def test_security_headers_and_allowed_methods(page):
 
 
 def test_cross_site_requests_are_rejected(page):
-    assert http_request(page, "/stats", Host="evil.example:80")[0] == 403
+    status, _, body = http_request(page, "/stats", Host="evil.example:80")
+    assert status == 403 and b"--http-token" in body
     assert (
         http_request(page, "/stats", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="no-cors")[0]
         == 403

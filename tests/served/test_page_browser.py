@@ -26,6 +26,7 @@ pytestmark = pytest.mark.skipif(
 HOSTILE = '<img src=x onerror="caught()">'
 ODD_NAME = "<b>a/b?c=%d#&"
 BIG = 1234567890123456789
+EMOJI = "\u2764\ufe0f 1\ufe0f\u20e3 \U0001f469\U0001f3fd\u200d\U0001f4bb"
 # Each value, with its text and its type in the console. JavaScript would reorder "2" and "1".
 VALUES = {
     "big": (BIG, str(BIG), "integer"),
@@ -37,6 +38,8 @@ VALUES = {
     "infinite": (-math.inf, "-Infinity", "float"),
     "digits": ("1", '"1"', "string"),
     "escapes": ('\\"\n\u202e', r'"\\\"\n\u202e"', "string"),
+    "fillers": ("a\u3164\ufe0f\u200d\U000e0041", r'"a\u3164\ufe0f\u200d\udb40\udc41"', "string"),
+    "emoji": (EMOJI, f'"{EMOJI}"', "string"),
     "raw": (b"\0\xff", "base64:AP8=", "bytes"),
     "time": (datetime(2020, 1, 2, 3, 4, 5, 6, timezone.utc), "2020-01-02T03:04:05.000006+00:00", "datetime"),
     "__proto__": ({"constructor": [BIG, None]}, f"{{constructor: [{BIG}, null]}}", "object"),
@@ -237,11 +240,79 @@ def test_large_documents_are_loaded_in_parts(browser, url, monkeypatch):
     monkeypatch.setattr(queries, "BYTES_MAX", 20_000)
     browser.open(data(url, "users"))
     browser.until_text("#documents", "loaded in parts")
-    first = len(browser.texts(IDS))
-    browser.ask("document.querySelector('#documents .notice button').click()")
-    browser.until(f"document.querySelectorAll('{IDS}').length > {first}")
-    ids = browser.texts(IDS)
-    assert ids == [f"u{n:03}" for n in range(len(ids))]
+    while (shown := len(browser.texts(IDS))) < 50:
+        activate(browser, "Load more")
+        browser.until(f"document.querySelectorAll('{IDS}').length > {shown}")
+    assert browser.texts(IDS) == [f"u{n:03}" for n in range(50)]
+    assert browser.ask("document.activeElement.ariaLabel") == "Documents"
+
+
+@pytest.mark.slow
+def test_the_first_and_last_page_and_returning_to_a_query(browser, url):
+    browser.open(data(url, "users", sort="-n"))
+    browser.until_text("#matches", "1–50 of 120")
+    activate(browser, "Last")
+    browser.until_text("#matches", "101–120 of 120")
+    activate(browser, "Queues")
+    browser.until_text("h2", "Queues")
+    activate(browser, "Data")
+    browser.until_text("#matches", "101–120 of 120")
+    activate(browser, "First")
+    browser.until_text(IDS, "u119")
+
+
+@pytest.mark.slow
+def test_a_long_list_of_collections_and_one_that_is_dropped(browser):
+    focused = "document.activeElement.firstChild.textContent"
+    with velocity.open() as db, console(db) as page:
+        for n in range(40):
+            db.create_collection(f"c{n:02}").put("a", {})
+        browser.show(400, 700)
+        browser.open(data(page.url, "c30"))
+        browser.until_text(".collections a", "c30")
+        selected = "document.querySelector('.collections [aria-current]').getBoundingClientRect()"
+        assert 0 < browser.ask(f"{selected}.x") < 400
+        browser.tab_to("Find a collection")
+        for key, text in (
+            ("Tab", "c30"), ("End", "c39"), ("Home", "c00"), ("ArrowDown", "c01"),
+            ("Tab", "Documents"),
+        ):  # fmt: skip
+            browser.press(key)
+            assert browser.ask(focused) == text
+        browser.until_text(IDS, "a")
+        db.drop_collection("c30")
+        refresh(browser)
+        browser.until_text("#documents", "does not exist")
+        db.create_collection("c30").put("b", {})
+        refresh(browser)
+        browser.until("/[01] document/.test(document.getElementById('matches').textContent)")
+        db.close()
+        browser.open(data(page.url, "c30"))
+        browser.until_text(".collections", "cannot be listed. The database is closed")
+
+
+@pytest.mark.slow
+def test_unusual_documents(browser):
+    deep = {"leaf": 1}
+    for _ in range(100):
+        deep = {"k": deep}
+    with velocity.open() as db, console(db) as page:
+        db.create_collection("names").put("a", {"": 1, "_id": 2})
+        db.create_collection("deep").put("a", deep)
+        db.create_collection("long").put_many({"a": {"s": "x" * 1_000_000}, "last": {}})
+        browser.open(data(page.url, "names"))
+        browser.until_text(IDS, "a")
+        assert browser.texts(".grid thead th") == ["_id", '""', "_id (stored field)"]
+        assert browser.texts(".grid thead :is(a, [aria-sort])") == ["_id"]
+        browser.open(data(page.url, "deep", view="tree"))
+        browser.until_text(".tree", "k:")
+        browser.ask("for (let e; e = document.querySelector('[aria-expanded=false]');) e.click()")
+        assert browser.ask("[...document.querySelectorAll('.row')].at(-1).offsetWidth") > 300
+        browser.open(data(page.url, "long", view="json"))
+        browser.until_text(".notice", "The JSON is incomplete")
+        activate(browser, "Show all")
+        browser.until_text("pre", '"id": "last"')
+        assert browser.texts("#documents .notice") == []
 
 
 @pytest.mark.slow

@@ -18,9 +18,13 @@ from support.access import GRANTS, issue_certificates
 from support.cluster.clusters import free_ports
 from support.console import attached, fetch, request
 from support.processes.programs import Program
+from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
 from velocity.py.cli import main
+from velocity.py.cli.common import database
 from velocity.py.cli.web import sampler
+from velocity.py.cli.web.sources import Source
+from velocity.py.wire.errors import OUTCOME_TEXT
 
 APPLICATION = """
 import sys, velocity
@@ -84,6 +88,7 @@ def test_a_stopped_directory_stays_free_and_an_unshared_owner_has_no_figures(tmp
                 url, access="files", pid=application.pid, uptime=None, version=None
             )
             assert "share=True" in info["limitation"]
+            assert fetch(url, "health")["checks"]["owner"] == "ok"
             stats = fetch(url, "stats")
             assert stats["documents"] == 2 and stats["disk_usage"] > 0
             assert {stats[n] for n in ("memory_usage", "cache_hits", "uptime", "writes")} == {None}
@@ -91,6 +96,37 @@ def test_a_stopped_directory_stays_free_and_an_unshared_owner_has_no_figures(tmp
             assert request(url, "metrics")[0] == 501
             shown = {name for point in fetch(url, "history")["points"] for name in point}
             assert not shown & {"reads", "written", "memory_usage", "hit_ratio", "clients"}
+
+
+def test_health_after_the_owner_is_killed_needs_no_sample(tmp_path, monkeypatch):
+    monkeypatch.setattr(sampler, "INTERVAL", HOUR)
+    monkeypatch.setattr(database, "TIMEOUT", HOUR)  # waiting for the owner would fail the request
+    with running("-c", APPLICATION, tmp_path, "share") as (owner, _), attached(tmp_path) as url:
+        assert "owner" not in fetch(url, "health")["checks"]
+        owner.kill()
+        owner.wait(DEADLINE)
+        assert (
+            fetch(url, "health")["checks"]["owner"] == "warning: no process has the database open"
+        )
+        assert request(url, "metrics")[0] == 501
+
+
+def test_a_deleted_directory_is_reported_as_such(tmp_path):
+    data = tmp_path / "shop"
+    with running("-c", APPLICATION, data, "share") as (owner, _), attached(data) as url:
+        shutil.rmtree(data)
+        owner.kill()
+        owner.wait(DEADLINE)
+        wait_for_info(url, error=f"{data}: database not found")
+        assert request(url, "health") == (503, {"error": f"{data}: database not found"})
+
+
+def test_an_outage_has_no_advice_about_writes():
+    with velocity.open() as db:
+        error = velocity.UnavailableError(
+            f"no reply. {OUTCOME_TEXT['unknown']}. Cause: x", "unknown"
+        )
+        assert Source(db).subject.message_of(error) == "no reply. Cause: x"
 
 
 def test_a_directory_that_is_replaced(tmp_path):

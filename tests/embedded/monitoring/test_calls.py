@@ -136,3 +136,23 @@ def test_fast_queries_are_not_logged(caplog):
 def test_negative_slow_query_is_rejected():
     with pytest.raises(ConfigError, match="slow_query"):
         velocity.open(slow_query=-1)
+
+
+@pytest.mark.parametrize(
+    ("filter", "sort", "limit", "access"),
+    [
+        ({}, "_id", 5, "id lookup"),
+        ({"_id": {"$gt": "5"}}, None, None, "id lookup"),
+        ({"odd": 1}, "-_id", 5, "full collection scan"),
+        ({}, "n", 5, "index n_1"),
+        ({"odd": 1}, "n", None, "full collection scan"),
+    ],
+)
+def test_the_slow_query_log_has_the_plan_of_explain(filter, sort, limit, access):
+    with velocity.open(slow_query=0) as db:
+        numbers = db.create_collection("numbers")
+        numbers.create_index("n")
+        numbers.put_many({str(n): {"n": n, "odd": n % 2} for n in range(1000)})
+        why = numbers.explain(filter, sort, limit)["why"]
+        numbers.find(filter, sort, limit)
+        assert db.slow_queries()[0]["plan"] == f"{access} ({why})"

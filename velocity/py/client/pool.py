@@ -41,6 +41,7 @@ from velocity.py.wire.handshake import hello, read_welcome
 SILENCE_SHORT = 0.1  # used instead of SILENCE if the timeout is below it
 PAUSE = 0.05  # seconds between rounds of connection attempts
 ATTEMPT_MIN = 0.01  # seconds that a connection attempt gets even after the deadline
+_NOT_LISTENING = ConnectionRefusedError, FileNotFoundError
 
 
 class DedicatedConnection:
@@ -79,6 +80,7 @@ class Pool:
     """Connections to whichever of the addresses responds."""
 
     directory: str | None = None  # the absolute path of a data directory that this process shares
+    waits_for_start = True  # whether an address at which nothing listens is tried again
 
     def __init__(
         self,
@@ -250,6 +252,8 @@ class Pool:
                 self._try_last(address.text)
             # An established client outlasts one misconfigured node while the others restart.
             hopeless = len(failures.misconfigured) >= (1 if is_new else len(set(addresses)))
+            if not self.waits_for_start and isinstance(result, _NOT_LISTENING):
+                hopeless = True
             if hopeless or time.monotonic() + PAUSE >= end:
                 raise failures.error()
             time.sleep(PAUSE)

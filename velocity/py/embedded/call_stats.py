@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
@@ -47,9 +48,11 @@ def quantile(times: Sequence[int], part: float) -> float:
     return 0.0
 
 
-def log_slow_query(collection: Queries, call: str, seconds: float, what: Any, sort: Any) -> None:
+def log_slow_query(
+    collection: Queries, call: str, seconds: float, what: Any, sort: Any, limit: Any
+) -> None:
     """Log and record a slow query. `what` is its filter, pipeline or search text."""
-    plan = _plan(collection, what, sort)
+    plan = _plan(collection, what, sort, limit)
     entry = report_slow_query(collection.name, call, seconds, what, sort, plan)
     collection._engine.root.slow.appendleft(entry)  # type: ignore[attr-defined]  # an OpenEngine
 
@@ -75,14 +78,15 @@ def report_slow_query(
     }
 
 
-def _plan(collection: Queries, what: Any, sort: Any) -> str:
+def _plan(collection: Queries, what: Any, sort: Any, limit: Any) -> str:
     """Describe the plan of a query."""
     if isinstance(what, list) and what and isinstance(what[0], Mapping):
         what = what[0].get("$match", {})  # the first stage of a pipeline
     if isinstance(what, str):
         return "full-text index"
+    is_valid = isinstance(limit, int) and 0 <= limit <= sys.maxsize  # failed calls are logged too
     try:
-        plan = collection._plan_of(what, sort)
+        plan = collection._plan_of(what, sort, limit if is_valid else None)
     except VelocityError as error:  # the query is invalid, or the collection was dropped
         return f"unavailable ({error})"
     names = " and ".join(source.index.name for source in plan.sources)

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from velocity.py.embedded.planner.index_use import UsableIndex
     from velocity.py.embedded.planner.plan import Plan, Planner
     from velocity.py.embedded.streams import Test
-    from velocity.py.language.conditions import Conditions
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
 EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays its setup
@@ -63,21 +62,16 @@ class Queries(QueryBase):
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         """Plan and run a query. Return (documents, keys examined, documents examined, plan)."""
-        from velocity.py.language.conditions import conditions_of
-
         compiled = self._filter(filter) if filter else None
-        if names_id(filter):
-            return self._query_by_id(filter, order, skip, limit)
-        conditions = conditions_of(filter)
         while True:
             version = self._index_version()
             try:
                 # The plan ignores `skip`, so that all pages of a query have the same order.
-                plan = self._planner().plan(filter, conditions, order, limit)
-                if plan.kind == "scan" and not filter and order and order[0][0] == ID:
+                plan = self._choose_plan(filter, order, limit)
+                if plan.kind == "id":
                     return self._query_by_id(filter, order, skip, limit)
                 documents, keys, examined, plan = self._execute(
-                    plan, compiled, conditions, order, skip, limit
+                    plan, filter, compiled, order, skip, limit
                 )
             except (IndexGone, NotFoundError):
                 self._check_usable()
@@ -88,11 +82,23 @@ class Queries(QueryBase):
                 self._cache(plan, version, filter, sort, order, entries, count)
             return documents, keys, examined, plan
 
+    def _choose_plan(self, filter: Mapping[str, Any], order: Sort, limit: int | None) -> Plan:
+        """Return the plan of a query. IdQuery works out the details of the kind "id"."""
+        from velocity.py.embedded.planner.plan import Plan
+        from velocity.py.language.conditions import conditions_of
+
+        if names_id(filter):
+            return Plan("id")
+        plan = self._planner().plan(filter, conditions_of(filter), order, limit)
+        if plan.kind == "scan" and not filter and order and order[0][0] == ID:
+            return Plan("id")
+        return plan
+
     def _execute(
         self,
         plan: Plan,
-        filter: Filter | None,
-        conditions: Conditions,
+        filter: Mapping[str, Any],
+        compiled: Filter | None,
         order: Sort,
         skip: int,
         limit: int | None,
@@ -100,15 +106,17 @@ class Queries(QueryBase):
         """Run a plan, or its fallback if the index walk gets too long. The first page decides for
         all pages, since two plans may order equal documents differently.
         """
+        from velocity.py.language.conditions import conditions_of
+
         keys = examined = 0
         if plan.fallback is not None:
             budget = walk_budget(plan.fallback.estimate)
-            documents, keys, examined = self._run(plan, filter, order, 0, limit, budget)
+            documents, keys, examined = self._run(plan, compiled, order, 0, limit, budget)
             if documents is None:
-                plan = plan.abandoned(conditions.constants())
+                plan = plan.abandoned(conditions_of(filter).constants())
             elif not skip:
                 return documents, keys, examined, plan
-        documents, more_keys, more_examined = self._run(plan, filter, order, skip, limit)
+        documents, more_keys, more_examined = self._run(plan, compiled, order, skip, limit)
         assert documents is not None  # there is no budget
         return documents, keys + more_keys, examined + more_examined, plan
 
@@ -227,18 +235,22 @@ class Queries(QueryBase):
     def _report_slow(
         self, call: str, seconds: float, query: Any, sort: Any = None, *others: Any
     ) -> None:
-        """Called by the core after a slow query."""
-        log_slow_query(self, call, seconds, query, sort)
+        """Called by the core after a slow query, with the remaining arguments of the call.
 
-    def _plan_of(self, filter: Any, sort: Any) -> Plan:
+        These are the limit, offset and fields of `find`. Other calls with any find one document.
+        """
+        limit = others[0] if call == "find" and len(others) > 1 else 1 if others else None
+        log_slow_query(self, call, seconds, query, sort, limit)
+
+    def _plan_of(self, filter: Any, sort: Any, limit: int | None = None) -> Plan:
         """Return the plan of a query without running it."""
-        from velocity.py.embedded.planner.plan import Plan
-        from velocity.py.language.conditions import conditions_of
+        from velocity.py.embedded.planner.id_lookup import plan_by_id
 
         filter = checked_filter(filter, self._engine.default)
-        if names_id(filter):
-            return Plan("id")
-        return self._planner().plan(filter, conditions_of(filter), sort_of(sort), None)
+        plan = self._choose_plan(filter, sort_of(sort), limit)
+        if plan.kind == "id":
+            plan.why = plan_by_id(filter).why
+        return plan
 
     def _planner(self) -> Planner:
         from velocity.py.embedded.planner.plan import Planner

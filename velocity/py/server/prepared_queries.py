@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import logging
 import math
+from typing import Any
 
 from velocity._core.engine import Statements, query_call_parts
 from velocity._core.errors import VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.backends.embedded import embedded_backend
+from velocity.py.embedded.call_stats import log_slow_query
 from velocity.py.server.limits import query_memory
 from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decode_value, decoded
@@ -47,8 +49,10 @@ class PreparedQueries:
         """Log a CALL that the core has executed as a slow query. Never raises."""
         try:
             if query := self._query_of(payload):
-                method = decoded(payload)["method"]
-                query[0]._report_slow(LOGGED_AS.get(method, method), seconds, *query[1:3])
+                collection, filter, sort, _ = query
+                call = decoded(payload)
+                name = LOGGED_AS.get(call["method"], call["method"])
+                log_slow_query(collection, name, seconds, filter, sort, _limit_of(call))
         except Exception:
             logger.exception("unexpected error while logging a client's slow query")
 
@@ -63,3 +67,11 @@ class PreparedQueries:
         except VelocityError:  # it was dropped, or the database was closed
             return None
         return (handle, filter, sort, fields) if isinstance(handle, DirectCollection) else None
+
+
+def _limit_of(call: dict[str, Any]) -> Any:
+    """Return the number of documents that a decoded query needs, or None for all."""
+    if call["method"] != "find":
+        return None if call["method"] == "count" else 1
+    args = call.get("args") or []
+    return args[2] if len(args) > 2 else (call.get("kwargs") or {}).get("limit")

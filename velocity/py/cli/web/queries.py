@@ -8,11 +8,12 @@ from contextlib import suppress
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import MemoryLimitError, QueryTimeoutError
+from velocity._core.errors import MemoryLimitError
 from velocity._core.limits import Limits
 from velocity.py.api.collection import Collection
 from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.data.documents import with_metadata
+from velocity.py.cli.web.paging import Plan, follows_index, with_id
 from velocity.py.cli.web.request import Request
 from velocity.py.cli.web.responses import JSON, Response, json_response
 from velocity.py.cli.web.subject import Access
@@ -51,18 +52,36 @@ def documents(request: Request) -> Response:
     """List the documents that match a filter, with the query plan."""
     collection, filter = _query(request)
     sort = [each.strip() for each in request.parameters.get("sort", "").split(",") if each.strip()]
-    # Without a sort, MongoDB's shards may return each page in another order.
-    sort = sort or ([] if filter and request.subject.access is not Access.STORAGE else ["_id"])
-    limit = min(request.integer("limit", 50), DOCUMENTS_MAX)
-    query = filter, sort, limit, request.integer("offset", 0)
+    limit, offset = min(request.integer("limit", 50), DOCUMENTS_MAX), request.integer("offset", 0)
+    sort, plan = _planned(request, collection, filter, sort, limit + 1, offset)
     began = time.perf_counter()
+    query = filter, sort, limit, offset
     texts, more = _limits(request).run(_page, request.subject.access, collection, *query)
-    metadata: dict[str, Any] = {"more": more, "seconds": time.perf_counter() - began, "plan": None}
-    if request.db.capabilities.explain:
-        with suppress(QueryTimeoutError, MemoryLimitError):  # it runs the query again
-            metadata["plan"] = _limits(request).run(collection.explain, *query)
+    metadata = {"more": more, "seconds": time.perf_counter() - began, "plan": plan, "sort": sort}
     body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
     return Response(200, JSON, body.encode())
+
+
+def _planned(
+    request: Request, collection: Collection, filter: Any, sort: list[str], limit: int, offset: int
+) -> tuple[list[str], Plan | None]:
+    """Return a sort that keeps the pages stable, and the plan of the query with that sort."""
+
+    def explain(sort: list[str], limit: int, offset: int) -> Plan | None:
+        if request.db.capabilities.explain:
+            with suppress(MemoryLimitError):  # the page is then loaded in parts
+                plan: Plan = _limits(request).run(collection.explain, filter, sort, limit, offset)
+                return plan
+        return None
+
+    # MongoDB's shards return equal keys in any order.
+    if (filter or sort) and request.subject.access is not Access.STORAGE:
+        probe = explain(sort, 0, 0)  # reads no documents
+        if probe is not None and follows_index(probe):
+            plan = explain(sort, limit, offset)
+            if plan is None or follows_index(plan):
+                return sort, plan
+    return with_id(sort), explain(with_id(sort), limit, offset)
 
 
 def _page(

@@ -12,12 +12,14 @@ from typing import Any
 from velocity import __version__
 from velocity._core.errors import (
     ConfigError,
+    DatabaseClosedError,
     MemoryLimitError,
     NotFoundError,
     PermissionDeniedError,
     QueryError,
     QueryTimeoutError,
     SchemaError,
+    UnavailableError,
     VelocityError,
 )
 from velocity._core.waiting import steady_clock
@@ -63,7 +65,13 @@ def _history(request: Request) -> Response:
 
 
 def _health(request: Request) -> Response:
-    health = visible_health(request.permissions, request.subject.health())
+    try:
+        health = request.subject.health()
+    except (UnavailableError, DatabaseClosedError):
+        if (successor := request.sampler.source.successor(request.subject)) is None:
+            raise
+        health = successor.health()
+    health = visible_health(request.permissions, health)
     return json_response(asdict(health), 200 if health.ok else 503)
 
 
@@ -154,7 +162,7 @@ def respond(request: Request) -> Response:
             return ROUTES[request.path](request)
     except (VelocityError, InputError) as error:
         statuses = (status for kind, status in _STATUSES.items() if isinstance(error, kind))
-        return error_response(next(statuses, 503), str(error))
+        return error_response(next(statuses, 503), request.subject.message_of(error))
     except Exception:  # a dropped connection would look like an outage
         logger.exception("web UI: a request for %s failed", request.path)
         return error_response(500, "internal error. The server's log output has the details")

@@ -66,7 +66,8 @@ class Sampler:
             if not isinstance(error, (VelocityError, InputError)) and self.status.error is None:
                 logger.exception("web UI: reading the statistics failed")
             self.history.interrupt()
-            self.status = self.status._replace(started=None, error=redacted(str(error)))
+            message = redacted(self.source.subject.message_of(error))
+            self.status = self.status._replace(started=None, error=message)
 
     def _record(self, subject: Subject) -> None:
         description = subject.describe()

@@ -194,7 +194,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _response(self) -> Response:
         if not self._has_trusted_host():
-            return error_response(403, "the Host header must be localhost or a loopback address")
+            return error_response(
+                403,
+                "the Host header must be localhost or a loopback address. To use another host "
+                "name, such as that of a proxy, require a token with --http-token",
+            )
         url = urlsplit(self.path)
         if (file := asset(url.path)) is not None:
             return file

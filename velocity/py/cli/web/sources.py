@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import threading
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -14,6 +15,7 @@ from velocity.py.cli.common.attachment import Attachment, attach
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import address_of_server
 from velocity.py.cli.web.subject import Subject
+from velocity.py.client.remote import RemoteBackend
 
 RETRY_MAX = 15.0  # seconds between attempts to reach an owner that accepts no connections
 
@@ -30,6 +32,10 @@ class Source:
     def recover(self, peers: list[str]) -> None:
         """Called after a failed sample, with the last known addresses of the other nodes."""
 
+    def successor(self, failed: Subject) -> Subject | None:
+        """Return the subject that replaces one whose owner has exited, if there is one."""
+        return None
+
 
 class AttachedSource(Source):
     """The database that a command's options specify, in whichever process runs it."""
@@ -37,9 +43,12 @@ class AttachedSource(Source):
     def __init__(self, options: argparse.Namespace) -> None:
         """Raises as `attach` does."""
         self._options, self._closed = options, False
+        self._lock = threading.RLock()  # held to replace the subject
         self._adopt(attach(options))
 
     def _adopt(self, attachment: Attachment) -> None:
+        if isinstance(backend := attachment.db._backend, RemoteBackend):
+            backend.pool.waits_for_start = False  # an outage is reported, and then recovered from
         self.subject = Subject(attachment)
         if self._closed:  # while the sampler was attaching
             attachment.db.close()
@@ -59,6 +68,10 @@ class AttachedSource(Source):
         self.subject.db.close()
 
     def maintain(self) -> None:
+        with self._lock:
+            self._follow()
+
+    def _follow(self) -> None:
         """While following files, notice a new owner, and a directory that was replaced."""
         followed = self.subject.attachment
         if not followed.follows or followed.db.closed:
@@ -90,9 +103,17 @@ class AttachedSource(Source):
                 address = f"velocity://{peer}?{credentials}" if separator else peer
                 choices.append(argparse.Namespace(**vars(self._options) | {"connect": address}))
         for options in [*choices, self._options]:
-            with suppress(VelocityError, InputError):  # the sample's error is the one reported
+            with self._lock, suppress(VelocityError, InputError):  # the sample's error is reported
                 self._switch(attach(options))
                 return
+
+    def successor(self, failed: Subject) -> Subject | None:
+        if failed.attachment.directory is None:  # attaching to an address waits for its server
+            return None
+        with self._lock:
+            if self.subject is failed:
+                self.recover([])
+            return None if self.subject is failed else self.subject
 
     def _switch(self, attachment: Attachment) -> None:
         previous = self.subject.db

@@ -9,13 +9,17 @@ from enum import Enum
 from typing import Any
 
 from velocity import __version__
+from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cli.common.attachment import STORED, Attachment
+from velocity.py.cli.common.database import check_exists
+from velocity.py.cli.common.errors import InputError
 from velocity.py.client.remote import RemoteBackend
 from velocity.py.monitoring.measured import figures
 from velocity.py.records.results import Health
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
+from velocity.py.wire.errors import OUTCOME_TEXT
 
 _OWNER_CHECKS = "compaction", "expiry", "recovery"  # a follower has them, but does none of this
 
@@ -90,7 +94,23 @@ class Subject:
         health = self.db.health()
         if self.access is not Access.FILES:
             return health
-        return Health.of({n: text for n, text in health.checks.items() if n not in _OWNER_CHECKS})
+        checks = {name: text for name, text in health.checks.items() if name not in _OWNER_CHECKS}
+        is_open = self.attachment.unavailable() is not None
+        owner = "ok" if is_open else "warning: no process has the database open"
+        return Health.of(checks | {"owner": owner})
+
+    def message_of(self, error: Exception) -> str:
+        """Describe an error of this database for a reader, who has no write to check or retry."""
+        directory = self.attachment.directory
+        if directory is not None and isinstance(error, (UnavailableError, DatabaseClosedError)):
+            try:
+                check_exists(directory)
+            except InputError as missing:
+                return str(missing)
+        message = str(error)
+        for outcome in OUTCOME_TEXT.values():
+            message = message.replace(f". {outcome}", "")
+        return message
 
     def describe(self) -> Description:
         backend: Any = self.db._backend

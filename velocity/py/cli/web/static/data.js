@@ -2,9 +2,10 @@
 
 import {link} from "./address.js";
 import {getExact} from "./api.js";
+import {CollectionList} from "./collections.js";
 import {Documents} from "./documents.js";
 import {el, update} from "./dom.js";
-import {count, counted, known, size} from "./format.js";
+import {count, counted, known, sentence, size} from "./format.js";
 import {plain, stringify} from "./json.js";
 import {badge, card, choices, empty, heading, loading, scrolling, table} from "./parts.js";
 import {inspect, label, preview} from "./values.js";
@@ -13,18 +14,13 @@ const TABS = {documents: "Documents", indexes: "Indexes", schema: "Schema"};
 
 export class Data {
   #collections = null;  // each has its exact `json`, for the values in schemas and indexes
+  #problem = null;  // why they could not be listed
   #parameters = {};
-  #search = el("input", {
-    type: "search", placeholder: "Find a collection", "aria-label": "Find a collection",
-    oninput: () => this.#draw(),
-  });
-  #list = el("ul");
-  #sidebar = el("nav", {class: "card collections", "aria-label": "Collections"},
-    this.#search, this.#list);
+  #list = new CollectionList();
   #title = el("div");
   #documents = new Documents();
   #definition = el("div");
-  #browser = el("div", {class: "browser"}, this.#sidebar, el("section", {class: "card"},
+  #browser = el("div", {class: "browser"}, this.#list.element, el("section", {class: "card"},
     this.#title, this.#documents.element, this.#definition));
   #summary = el("div", {class: "stack"});
   element = el("div", {}, this.#summary, this.#browser);
@@ -32,24 +28,33 @@ export class Data {
   async refresh(parameters, status, isCurrent) {
     this.#parameters = parameters;
     this.#draw();  // documents do not wait for the list, which a cluster without a leader lacks
-    const collections = await getExact("collections");
+    const collections = await getExact("collections").catch((error) => {
+      this.#problem = sentence(error.message);
+      if (isCurrent()) this.#draw();
+      throw error;
+    });
     if (!isCurrent()) return;
     this.#collections = collections.map((json) => ({...plain(json), json}));
     this.#draw();
+    if (parameters.collection && !this.#documents.element.hidden) {
+      this.#documents.setExists(this.#collections.some(({name}) => name === parameters.collection));
+    }
   }
 
   #draw() {
     const parameters = this.#parameters, name = parameters.collection;
     this.#browser.hidden = !name;
     this.#summary.hidden = Boolean(name);
+    const pending = this.#problem ? empty("The collections cannot be listed", this.#problem)
+      : loading();
     if (!name) {
       update(this.#summary, heading("Data"),
-        this.#collections ? summary(this.#collections) : loading());
+        this.#collections ? summary(this.#collections) : pending);
       return;
     }
     const tab = Object.hasOwn(TABS, parameters.tab) ? parameters.tab : "documents";
     const shown = this.#collections?.find((each) => each.name === name);
-    this.#drawList(name, parameters.view);
+    this.#list.show(this.#collections, this.#problem, parameters);
     update(this.#title,
       heading(label(name),
         shown && badge(counted(shown.documents, "document")),
@@ -59,19 +64,9 @@ export class Data {
       "tabs"));
     this.#documents.element.hidden = tab !== "documents";
     if (tab === "documents") this.#documents.show(parameters);
-    const missing = this.#collections ? empty("This collection does not exist") : loading();
+    const missing = this.#collections ? empty("This collection does not exist") : pending;
     update(this.#definition,
       tab !== "documents" && (shown ? {indexes, schema}[tab](shown) : missing));
-  }
-
-  #drawList(current, view) {
-    const text = this.#search.value.toLowerCase();
-    const found = (this.#collections ?? []).filter(({name}) => name.toLowerCase().includes(text));
-    update(this.#list, found.map(({name, documents}) => el("li", {},
-      el("a",
-        {href: link("data", {collection: name, view}), "aria-current": name === current && "true"},
-        el("span", {}, label(name)), " ", el("span", {class: "muted"}, count(documents))))),
-    text && !found.length && el("li", {class: "muted"}, "No such collection"));
   }
 }
 

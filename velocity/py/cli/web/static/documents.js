@@ -6,17 +6,19 @@ import {el, update} from "./dom.js";
 import {count, counted, duration} from "./format.js";
 import {grid} from "./grid.js";
 import {plain, stringify} from "./json.js";
-import {choices, empty, failure, loading, scrolling} from "./parts.js";
+import {choices, empty, failure, loading, notice, scrolling} from "./parts.js";
 import {planDetails, planSummary} from "./plan.js";
 import {tree} from "./tree.js";
 import {inspect, shortened} from "./values.js";
 
 const PAGE_SIZE = 50;
-const JSON_MAX = 1e6;  // characters of the JSON view
+const JSON_MAX = 1e6;  // characters of the JSON layout, until all are requested
 const LAYOUTS = {table: "Table", tree: "Tree", json: "JSON"};
 
 const input = (id, placeholder) =>
   el("input", {id, placeholder, spellcheck: "false", autocomplete: "off", autocapitalize: "off"});
+
+const button = (text, onclick) => el("button", {type: "button", "data-focus": text, onclick}, text);
 
 export class Documents {
   #parameters = {};
@@ -49,6 +51,13 @@ export class Documents {
     else if (changed("view")) this.#draw();
   }
 
+  /** Runs the query again if its collection has been dropped or created since. */
+  setExists(exists) {
+    if (exists === (this.#result.exists ?? this.#result.error?.status !== 404)) return;
+    this.#find();
+    this.#result.exists = exists;
+  }
+
   #link(changes) {
     const {page, view, ...query} = {...this.#parameters, ...changes};
     return link("data", {...query, page: page > 1 && page, view: view !== "table" && view});
@@ -74,12 +83,16 @@ export class Documents {
   /** Loads the rest of the page. The server stops early if the documents are large. */
   async #load(result) {
     const {collection, filter, sort, page} = this.#parameters, loaded = result.documents.length;
-    const slice = {offset: (page - 1) * PAGE_SIZE + loaded, limit: PAGE_SIZE - loaded};
+    // Every part has the same limit, because the plan, and so the order, may depend on it.
+    const slice = {offset: (page - 1) * PAGE_SIZE + loaded, limit: PAGE_SIZE};
     this.#body.ariaBusy = "true";
     try {
       const found = await getExact("documents", {collection, filter, sort, ...slice});
       result.documents.splice(loaded, Infinity, ...found.get("documents").map(documentOf));
-      for (const name of ["more", "plan", "seconds"]) result[name] = plain(found.get(name));
+      for (const name of ["more", "plan", "seconds", "sort"]) {
+        result[name] = plain(found.get(name));
+      }
+      if (result.documents.splice(PAGE_SIZE).length) result.more = true;
     } catch (error) {
       result.error = error;
     }
@@ -87,17 +100,19 @@ export class Documents {
   }
 
   #draw() {
-    const {error, plan} = this.#result, focused = document.activeElement.dataset.focus;
+    const {error, plan, sort} = this.#result, focused = document.activeElement.dataset.focus;
     this.#body.ariaBusy = "false";
     this.#plan.hidden = !plan;
     if (plan) {
       update(this.#planSummary, planSummary(plan));
-      update(this.#planDetails, planDetails(plan));
+      update(this.#planDetails, planDetails(plan, sort));
     }
     this.#drawToolbar();
     this.#body.replaceChildren(el("div", {}, error ? failure(error) : this.#content()));
-    [...this.#body.querySelectorAll("[data-focus]")]
-      .find((each) => each.dataset.focus === focused)?.focus();
+    if (!focused) return;
+    const same = [...this.#body.querySelectorAll("[data-focus]")]
+      .find((each) => each.dataset.focus === focused);
+    (same ?? this.#body.querySelector('[tabindex="0"]'))?.focus();
   }
 
   #content() {
@@ -111,13 +126,27 @@ export class Documents {
     const layouts = {
       table: () => grid(documents, sort, (sort) => this.#link({sort, page: 1})),
       tree: () => tree(documents),
-      json: () => scrolling("Documents as JSON",
-        el("pre", {}, shortened(stringify(documents.map(({json}) => json)), JSON_MAX))),
+      json: () => this.#json(),
     };
-    return [layouts[view](), more && documents.length < PAGE_SIZE && el("p", {class: "notice info"},
+    return [layouts[view](), more && documents.length < PAGE_SIZE && notice("info",
       "These documents are large, so the page is loaded in parts. ",
-      el("button", {type: "button", "data-focus": "more", onclick: () => this.#load(this.#result)},
-        "Load more"))];
+      button("Load more", () => this.#load(this.#result)))];
+  }
+
+  #json() {
+    const result = this.#result, text = stringify(result.documents.map(({json}) => json));
+    const isCut = text.length > JSON_MAX && !result.showsAll;
+    const showAll = () => {
+      result.showsAll = true;
+      this.#draw();
+    };
+    return [
+      isCut && notice("warning",
+        `The JSON is incomplete: only ${count(JSON_MAX)} of the ${count(text.length)} characters `,
+        `of ${counted(result.documents.length, "document")} are shown. `,
+        button("Show all", showAll)),
+      scrolling("Documents as JSON", el("pre", {}, isCut ? shortened(text, JSON_MAX) : text)),
+    ];
   }
 
   #drawToolbar() {
@@ -138,9 +167,11 @@ export class Documents {
       choices("Layout", Object.entries(LAYOUTS).map(([name, text]) =>
         [text, this.#link({view: name}), name === view])),
       el("nav", {class: "segments", "aria-label": "Pages"},
+        step("First", 1, page > 1),
         step("Previous", page - 1, page > 1),
         el("span", {}, `Page ${count(page)}`, pages && ` of ${count(pages)}`),
-        step("Next", page + 1, more && (!isCounted || page < pages))));
+        step("Next", page + 1, more && (!isCounted || page < pages)),
+        step("Last", pages, isCounted && page !== pages)));
   }
 }
 

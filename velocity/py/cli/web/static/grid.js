@@ -19,11 +19,17 @@ export function grid(documents, sort, sortLink) {
   const cells = rows.map((row) => names.map((name) => row.has(name) && inspect(row.get(name))));
   const kinds = names.map((_, at) => cells.every((row) =>
     !row[at] || ["integer", "float", "null"].includes(row[at].type)) && "number");
-  const title = (name, kind) => {
+  const header = (kind, order, ...content) =>
+    el("th", {scope: "col", class: kind, "aria-sort": order}, content);
+  const text = (name) => shortened(label(name), NAME_MAX);
+  const sorting = (name, kind) => {
     const order = sort === name ? "ascending" : sort === `-${name}` ? "descending" : null;
-    const text = shortened(label(name), NAME_MAX), next = order === "ascending" ? `-${name}` : name;
-    return el("th", {scope: "col", class: kind, "aria-sort": order}, SORTABLE.test(name)
-      ? el("a", {href: sortLink(next), "data-focus": `column ${name}`}, text) : text);
+    const href = sortLink(order === "ascending" ? `-${name}` : name);
+    return header(kind, order, el("a", {href, "data-focus": `column ${name}`}, text(name)));
+  };
+  const title = (name, at) => {
+    if (name === "_id") return header(kinds[at], null, "_id (stored field)");  // a sort uses the id
+    return SORTABLE.test(name) ? sorting(name, kinds[at]) : header(kinds[at], null, text(name));
   };
   const body = documents.map((document, row) => el("tr", {},
     el("th", {scope: "row"}, el("button",
@@ -35,7 +41,7 @@ export function grid(documents, sort, sortLink) {
     all.length > names.length && notice("info",
       `The table has ${COLUMNS_MAX} of ${count(all.length)} fields. The tree view has all.`),
     scrolling("Documents", el("table", {class: "grid", "aria-label": "Documents"},
-      el("thead", {}, el("tr", {}, title("_id"), names.map((name, at) => title(name, kinds[at])))),
+      el("thead", {}, el("tr", {}, sorting("_id"), names.map(title))),
       el("tbody", {}, body))),
   ];
 }

@@ -37,7 +37,7 @@ export function drawHeader({info, health}) {
       el("dt", {}, name), el("dd", {title: value}, value))));
   if (!health) drawHealth("Unreachable", "error");
   else if (!health.ok) drawHealth("Unhealthy", "error");
-  else if (health.checks.some(({level}) => level === "warning")) {
+  else if (health.checks.some(({name, level}) => level === "warning" && name !== "owner")) {
     drawHealth("Healthy, with warnings", "warning");
   } else if (isStopped) drawHealth("Stopped", "");
   else drawHealth("Healthy", "ok");

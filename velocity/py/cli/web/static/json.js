@@ -53,10 +53,21 @@ export function plain(value) {
   return Array.isArray(value) ? value.map(plain) : value;
 }
 
+// The joiners, variation selectors and tags of an emoji are part of its picture.
+const PICTURE = String.raw`\p{Extended_Pictographic}[\ufe0f\p{Emoji_Modifier}]?`;
+const EMOJI = [
+  String.raw`\u{1f3f4}[\u{e0061}-\u{e007a}]{5}\u{e007f}`,  // the flag of a region
+  String.raw`[#*0-9]\ufe0f\u20e3`,  // a keycap
+  String.raw`${PICTURE}(?:\u200d${PICTURE})*`,
+].join("|");
+const INVISIBLE = String.raw`(?! )[\p{Cc}\p{Cf}\p{Z}\p{Default_Ignorable_Code_Point}]`;
+const SPECIAL = new RegExp(`(${EMOJI})|${INVISIBLE}`, "gu");
+
+const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
 /** Quotes a string, and escapes the characters that are invisible or reorder the text. */
-export const quote = (text) => JSON.stringify(text).replace(
-  /[\x7f-\xa0\xad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
-  (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+export const quote = (text) => JSON.stringify(text).replace(SPECIAL,
+  (character, emoji) => emoji ?? character.split("").map(escaped).join(""));
 
 /** Formats a parsed value as indented JSON. */
 export function stringify(value, indent = "\n") {

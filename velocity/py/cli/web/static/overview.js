@@ -36,7 +36,7 @@ const CHECKS = {
   compaction: "Reclaiming space in the log", expiry: "Removal of expired documents",
   recovery: "Recovery at startup", clock: "The system clock", replica: "Checksums of this replica",
   replica_lag: "Lag behind the owner", memory: "The max_memory limit",
-  certificate: "Expiry of the TLS certificates",
+  certificate: "Expiry of the TLS certificates", owner: "Another process has the database open",
 };
 const LEVELS = {ok: "OK", warning: "Warning", error: "Failed"};
 

@@ -19,8 +19,11 @@ let view = null;
 let status = null;
 let latest = 0;  // the number of the latest refresh. Earlier ones discard their responses.
 let timer;
+let lastQuery = "#/data";  // the address to which the other views return
 
 function open(name) {
+  if (name === "data") lastQuery = location.hash;
+  document.querySelector("[data-view=data]").href = name === "data" ? "#/data" : lastQuery;
   for (const link of byId("views").children) {
     link.ariaCurrent = link.dataset.view === name ? "page" : null;
     if (link.ariaCurrent) document.title = `${link.text} · ${status.info.name} · VelocityDB`;

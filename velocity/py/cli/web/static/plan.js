@@ -17,12 +17,13 @@ export const planSummary = (plan) => [
   el("span", {class: "muted"}, `${counted(plan.documents_examined, "document")} examined`),
 ];
 
-export function planDetails(plan) {
+export function planDetails(plan, sort) {
   const facts = [
     ["Keys examined", count(plan.keys_examined)],
     ["Documents examined", count(plan.documents_examined)],
     ["Returned", count(plan.returned)],
-    ["Order", ORDERS[plan.order] ?? "Unspecified"],
+    ["Sort", sort.join(", ") || null],
+    ["Order", ORDERS[plan.order ?? "index"]],
     ["MongoDB stages", known(plan.mongodb, ({stages}) => stages.join(", "))],
     ["Reason", plan.why || null],
   ];
