@@ -173,6 +173,7 @@ def test_a_tls_server_through_a_restart(tmp_path):
         db.close()
         eventually(lambda: fetch(url, "history")["interrupted"])
         assert fetch(url, "info")["location"] == address and fetch(url, "livez")["ok"]
+        assert request(url, "health")[0] == request(url, "metrics")[0] == 503
         with server("new"):
             wait_for_ids(url, ["new"])
             eventually(lambda: any(p.get("restart") for p in fetch(url, "history")["points"]))

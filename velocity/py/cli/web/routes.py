@@ -90,6 +90,8 @@ def _cluster(request: Request) -> Response:
 def _metrics(request: Request) -> Response:
     if not request.subject.has_activity:
         raise ConfigError("metrics require a connection to the process that runs the database")
+    if request.subject.access is Access.CLIENT:
+        request.subject.describe()  # raises in an outage, in which the collector is only empty
     collector = request.db.metrics()
     from prometheus_client import CONTENT_TYPE_LATEST
 
