@@ -214,7 +214,7 @@ def _connect(path: str, timeout: float) -> sqlite3.Connection:
     timeout = min(timeout, TIMEOUT_MAX)
     deadline = time.monotonic() + timeout
     while True:
-        sql = sqlite3.connect(path, timeout, isolation_level=None, check_same_thread=False)
+        sql = sqlite3.connect(path, timeout=timeout, isolation_level=None, check_same_thread=False)
         try:
             sql.executescript(SETUP)
             return sql
