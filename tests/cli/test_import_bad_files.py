@@ -107,7 +107,11 @@ def aliases(template):
 
 BOMBS = {
     "lists.json": (lambda _: repeated(b'{"v": [', b"[],", 100), "too large"),
-    "string.json": (lambda _: repeated(b'{"v": "', b"x", 1000), "million characters"),
+    "string.json": (lambda _: repeated(b'{"v": "', b"x", 1000), "too large"),
+    "spaces.json": (lambda _: repeated(b'{"v": ', b" ", 1000), "million characters"),
+    "features.json": (lambda _: repeated(b'{"v": [', b'{"at": [1.5, 2.5]},', 100), "use --table"),
+    "objects.msgpack": (lambda _: repeated(b"\x81\xa1v\xdd\0\x80\0\0", b"\x80", 8), "use --table"),
+    "lines.yaml": (lambda _: repeated(b"v:\n", b"- 1\n", 40), "1,000,000 values and lines"),
     "deep.json": (lambda _: b'{"v":' * 100_000, "nested too deeply"),
     "string.msgpack": (lambda _: repeated(b"\x81\xa1v\xdb\xff\xff\xff\xff", b"x", 1000), "large"),
     "declared.msgpack": (lambda _: b"\x81\xa1v" + b"\xdd\5\0\0\0" * 100, "ends inside"),

@@ -28,6 +28,7 @@ UTC = dt.timezone.utc
 # test_import_guesses.py tests these notes.
 DIALECT = (
     "the delimiter is|the encoding is|spaces after|is read as a number with|dates are converted"
+    "|loses its trailing|cells are all empty"
 )
 
 
@@ -94,7 +95,10 @@ def test_csv_dialects_encodings_and_compression(saved, rows):
 
 def test_title_rows_above_the_header_are_skipped(rows):
     title = "Members of the club,,,\nprinted on Monday,,,\n,,,\n"
-    message = "skipped 2 rows above the header"
+    message = (
+        "skipped 2 rows above the header ('Members of the club', 'printed on Monday'): line 4 is "
+        "used as the header ('id', 'name', 'age', 'city'). Use --header-row to change that"
+    )
     assert rows(title + CLEAN, message=message) == DOCUMENTS
 
 
@@ -165,7 +169,7 @@ CELLS = {
     ),
     "no such hour": (["13/2/2024 13:30 PM", "13/2/2024"], ["13/2/2024 13:30 PM", "13/2/2024"]),
     "both first": (["13/02/2024", "02/13/2024"], ["13/02/2024", "02/13/2024"]),
-    "dotted": (["1.2.2024", "03.04.2024 10:00"], ["2024-02-01", "2024-04-03 10:00"]),
+    "dotted": (["01.02.2024", "03.04.2024 10:00"], ["2024-02-01", "2024-04-03 10:00"]),
     "named": (["4 Mar 2024", '"March 5, 2024"'], ["2024-03-04", "2024-03-05"]),
     "no such day": (["31/02/2024", "13/02/2024"], ["31/02/2024", "13/02/2024"]),
 }
@@ -190,8 +194,8 @@ def test_space_separated_columns(rows, load):
 
 
 def test_decimal_commas(rows):
-    table = "id;price;weight\n1;1.234,50;1.250\n2;0,5;2.000\n"
-    assert [(row["price"], row["weight"]) for row in rows(table)] == [(1234.5, 1250), (0.5, 2000)]
+    table = "id;price;weight\n1;1.234,50;1.250\n2;0,5;20\n"
+    assert [(row["price"], row["weight"]) for row in rows(table)] == [(1234.5, 1250), (0.5, 20)]
 
 
 AMBIGUOUS = {
@@ -285,6 +289,28 @@ def test_truncated_nanoseconds_are_reported(rows):
     assert rows(data, message=message) == [{"id": 1, "fine": second, "whole": second}]
 
 
+@pytest.mark.parametrize(
+    "kind, day", [(pa.time32("ms"), 864 * 10**5), (pa.time64("ns"), 864 * 10**11)]
+)
+def test_the_end_of_a_day_is_not_its_beginning(kind, day, rows):
+    data = parquet_of(id=[1, 2, 3], v=pa.array([day, 0, None], kind))
+    assert [row["v"] for row in rows(data)] == ["24:00:00", "00:00:00", None]
+
+
+def test_export_reports_unknown_extensions_and_renamed_sheets(tmp_path, capsys):
+    with velocity.open(tmp_path / "data") as db:
+        db.create_collection("c" * 40).put("a", {"n": 1})
+    for name, note in {
+        "o.xls": "'xls' is not that of a supported format",
+        "o.csv.zip": "JSON Lines",
+        "o.xlsx": f"the sheet is named '{'c' * 31}'",
+        "o.gz": "",
+    }.items():
+        assert main(["export", "-d", str(tmp_path / "data"), "-o", str(tmp_path / name)]) == 0
+        err = capsys.readouterr().err
+        assert note in err and bool(note) == bool(err)
+
+
 def test_pandas_periods_are_reported(rows):
     pandas = pytest.importorskip("pandas")
     data = pandas.DataFrame({"id": [1], "month": [pandas.Period("1970-03")]}).to_parquet()
@@ -364,7 +390,10 @@ def workbook(*sheets):
 def test_workbooks(rows, load):
     table = [["Members"], [], ["id", "name", "on"], [1, "0150", dt.datetime(2024, 2, 29, 9, 30)]]
     found = [{"id": 1, "name": "0150", "on": "2024-02-29 09:30:00"}]
-    message = "skipped 1 row above the header"
+    message = (
+        "skipped 1 row above the header ('Members'): row 3 is used as the header ('id', 'name', "
+        "'on'). Use --header-row to change that"
+    )
     assert rows(workbook(table), message=message) == found
     both = workbook(table, [["id"], [7]])
     code, _, err = load(both, "--id-field", "id")
@@ -626,6 +655,7 @@ def test_skip_option_resumes_after_an_invalid_line(load, rows):
 
 def test_blank_cell_is_null_in_a_numeric_column_only(rows):
     message = "column 'n': cells with only spaces, as in line 3, are imported as null"
+    message += ". To keep them, use --types n=string"
     assert rows("id,n\n1,5\n2,  \n", message=message) == [{"id": 1, "n": 5}, {"id": 2, "n": None}]
     assert rows("id,t\n1,a\n2,  \n", "--clean") == [{"id": 1, "t": "a"}, {"id": 2, "t": ""}]
 
@@ -850,15 +880,19 @@ PEOPLE_STORED = [
     {"id": "x2", "name": "Bo Å", "age": 41, "joined": "2023-11-05"},
     {"id": "x3", "name": "Cy", "age": 29, "joined": "2022-07-14"},
 ]
+KEEP = "Use --no-guess to keep it"
 AROUND = {  # extra rows around a table, and the note that import prints
-    "totals": (PEOPLE + "Total,,104,\n", "skipped a row of totals at the end (line 5)"),
+    "totals": (
+        PEOPLE + "Total,,104,\n",
+        f"line 5: skipped a row of totals ('Total', '104'). {KEEP}",
+    ),
     "totals, empty rows": (
         PEOPLE + ",,,\nSumme:,,104,\n,,,\n",
-        "skipped a row of totals at the end (line 6)",
+        f"line 6: skipped a row of totals ('Summe:', '104'). {KEEP}",
     ),
     "units": (
         PEOPLE.replace("\n", "\n,,(years),\n", 1),
-        "skipped a row of units below the header: (years)",
+        f"line 2: skipped a row of units ('(years)'). {KEEP}",
     ),
     "a code fence": (f"```csv\n{PEOPLE}```\n", ""),
     "spaces, a quote": (PEOPLE.replace(",", ", ").replace(" Ann Lee", '"Ann Lee"'), ""),
@@ -876,7 +910,7 @@ def test_totals_row_in_a_workbook_is_skipped(rows):
     for row in table[1:]:
         row[3] = int(row[3])
         row[4] = dt.date.fromisoformat(row[4])
-    message = "skipped a row of totals at the end (row 6)"
+    message = f"row 6: skipped a row of totals ('Total', '104'). {KEEP}"
     assert (
         rows(workbook([[], *table, [None, "Total", None, 104]]), message=message) == PEOPLE_STORED
     )

@@ -6,6 +6,7 @@ import functools
 import io
 import json
 import re
+import tarfile
 from datetime import datetime, timezone
 
 import pytest
@@ -44,7 +45,12 @@ def test_column_that_would_lose_information_is_strings(what, separator, load):
 
 
 CONVERTED = {  # the cells, the delimiter, the values and the note
-    "fixed decimals": (["1.10", "2.25", "3"], ",", [1.1, 2.25, 3.0], ""),
+    "fixed decimals": (["1.10", "2.25", "3"], ",", [1.1, 2.25, 3.0], "'1.10' .*--types v=string"),
+    "negative zero": (["-0", "3"], ",", [-0.0, 3.0], ""),
+    "ports": (["80,443", "22"], ",", ["80,443", "22"], "may be a list.*--decimal"),
+    "padded ports": (["80,440", "8080"], ",", ["80,440", "8080"], "may be a list.*--decimal"),
+    "irregular lists": (["1,2", "3,10"], "\t", ["1,2", "3,10"], "may be a list"),
+    "versions": (["1.2.2019", "1.13.2020"], ",", ["1.2.2019", "1.13.2020"], "a version.*--dates"),
     "17 digits": (["0.10000000000000001", "1.000000000000000056e-01"], ",", [0.1, 0.1], ""),
     "maybe versions": (["3.9", "3.10"], ",", [3.9, 3.1], "'3.10' in line 3 loses its trailing"),
     "decimal commas": (["1,5", "2"], ";", [1.5, 2.0], "'1,5' in line 2 .* a decimal comma"),
@@ -62,7 +68,7 @@ def test_conversions_are_reported(what, load):
     cells, separator, values, note = CONVERTED[what]
     outcome = load(column_file(cells, separator))
     assert repr(outcome.column("v")) == repr(values)
-    assert re.search(note, outcome.messages) and bool(note) == bool(outcome.messages)
+    assert re.search(note, outcome.messages) and bool(note) == ("column" in outcome.messages)
 
 
 def test_each_column_has_its_own_decimal_mark(load):
@@ -88,6 +94,16 @@ AMBIGUOUS = {  # the file, a part of the error, the options that settle it, and 
     "irregular lists": (
         "a;kg\n1,2;1.250\n7,10;2.500\n", "--decimal", "--types kg=string", {"a": 1.2, "kg": "1.250"},
     ),
+    "coordinates": ("a;b\n59.913;1,5\n60;2,8\n", "--decimal", "--types a=int", {"a": 59913, "b": 1.5}),
+    "weights": ("a;b\n1.250;1.234,5\n", "--decimal", "--decimal ,", {"a": 1250, "b": 1234.5}),
+    "two orders": (
+        "a,b\n03.04.2024,03.25.2024\n", "--dates", "--dates mdy", {"a": "2024-03-04", "b": "2024-03-25"},
+    ),
+    "unnamed columns": (
+        "name,,\nAnn,Oslo,blue\nBob,Rome,5\nCy,Bern,7\n", "--header-row 1",
+        "--header-row 1 --header n,a,b", {"n": "Ann", "a": "Oslo", "b": "blue"},
+    ),
+    "zeros at the end": ("a,b\n1,x\n2,y\0\0", "line 3: .*NUL", "--on-error skip", {"a": 1, "b": "x"}),
     "addresses": (
         "a;kg\n192.168.100.200;1.250\n", "--decimal", "--decimal .",
         {"a": "192.168.100.200", "kg": 1.25},
@@ -127,6 +143,14 @@ def test_ambiguous_file_is_rejected_before_writing(what, load):
 ALL_DATA = {
     "a row without digits": "user,email\nadmin,\nu1,a1@x.org\nu2,b2@x.org\n",
     "words above numbers": "name,a\n,absent\nAnn,1\nBo,2\n",
+    "amounts in brackets": "k,a,b\n,($2),($3)\nx,1,2\ny,3,4\n",
+    "markers in brackets": "k,a,b\n,(n/a),(1.2M)\nx,1,2\ny,3,4\n",
+    "a sum of zeros": "k,a,n\nx,p,0\ny,q,0\nTotal,,0\n",
+    "a sum of one term": "k,a,n\nx,p,0\ny,q,9\nTotal,,9\n",
+    "the next rank": "k,a,n\nx,p,1\ny,q,2\nTotal,,3\n",
+    "a null in one column": 'n\n1.5\n""\n3.5\n',
+    "like bzip2": "BZh9,a\nx,1\n",
+    "like Parquet": "PAR1,PAR2\n1,2\n",
     "a size": "size,n\nL,\n1,2\n3,4\n",
     "a row named total": "name,unit,n\na,x,1\nb,y,2\ntotal,,9\n",
     "one sum of two": "name,unit,n,m\na,x,1,1\nb,y,2,1\ntotal,,3,5\n",
@@ -164,7 +188,8 @@ REPORTED = {  # each file has the same two rows
     "a;b\n1;x\n2;y\n": "the delimiter is a semicolon",
     "a, b\n1, x\n2, y\n": "spaces after the delimiters are skipped",
     "a,b\n1,x\n2,y\n".encode("utf-16"): "the encoding is UTF-16",
-    "Stock\na,b\n1,x\n2,y\n": "skipped 1 row above the header",
+    "Stock\na,b\n1,x\n2,y\n": "skipped 1 row above the header ('Stock'): line 2 is used as the",
+    "a,b\n1,x\n,\n2,y\n": "line 3: skipped a row whose cells are all empty. Use --no-guess",
     "# one, two, three\n# four\na,b\n1,x\n2,y\n": "skipped 2 rows above the header",
     "a,b\n1,x\na,b\n2,y\n": "line 3: skipped a repetition of the header",
     '\ufeff"a",b\n1,x\n\ufeff"a",b\n2,y\n': "line 3: skipped a repetition of the header",
@@ -184,6 +209,12 @@ def test_doubtful_rows_are_reported(load):
     assert "line 4 resembles a row of totals" in load(ALL_DATA["a row named total"]).messages
     assert "line 3: the row repeats the header in another" in load("a,b\n1,2\nb,a\n3,4\n").messages
     assert "the file is empty" in load("").messages
+    assert (
+        "header ('Ann', 'Oslo'). If it is data, use --header"
+        in load("Ann,Oslo\nBo,Rome\n").messages
+    )
+    assert '("") are imported as null. Use --no-guess' in load('a,b\n"",1\n').messages
+    assert "as do numbers in 'b'" in load("a,b\n3.10,250.00\n").messages
     assert "apostrophe" in load("a,b\n'=1,2\n").messages
 
 
@@ -220,6 +251,33 @@ def test_no_guess_takes_the_text_as_it_is(load):
     outcome = load(content, "--no-guess")
     assert outcome.rows == [{"a;b": "'=1", " c": "1\r\n2"}, {"a;b": " 3", " c": "4"}]
     assert load("a,b\n1,2\n", "--no-guess --types auto,b=float").rows == [{"a": 1, "b": 2.0}]
+
+
+def test_no_guess_keeps_empty_rows_and_strings(load):
+    rows = load('a,b\n"",\n,\n\n"x"",""",""\n', "--no-guess").rows
+    assert rows == [{"a": "", "b": None}, {"a": None, "b": None}, {"a": 'x","', "b": ""}]
+    assert load("a\nx\n\ny\n", "--no-guess").column("a") == ["x", None, "y"]
+
+
+def test_a_row_of_uncalculated_formulas_is_imported(load):
+    content = file_of([["a"], [1], ["=A2+1"], [5]], "xlsx")
+    assert load(content, "", "file.xlsx").column("a") == [1, None, 5]
+
+
+def test_backslashes_that_escape_quotes(load):
+    cells = [r'"say \"hi\", ok"', r"C:\dir", r'"a,\\"', '"x\n\\"y\\", \\d"', r'"\""']
+    content = "k,v\n" + "".join(f"{n},{cell}\n" for n, cell in enumerate(cells))
+    values = ['say "hi", ok', r"C:\dir", "a,\\", 'x\n"y", \\d', '"']
+    assert load(content, ["--escape", "\\"]).column("v") == values
+    for wrong in content, 'k,v\n1,x\n2,"a\\",b"\n3,y\n':
+        assert "use --escape '\\'" in load(wrong).messages
+
+
+def test_other_kinds_of_files_get_advice(load):
+    for log in "#Software: IIS\n", "10.0.0.1 - - 200\n":
+        assert "--format csv" in load(log, "", "file.log").messages
+    archive = tarfile.TarInfo("a.csv").tobuf()
+    assert "tar archives are not supported" in load(archive, "", "a.csv.tar").messages
 
 
 def test_a_handwritten_file_with_ids_is_not_an_export(load):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import bz2
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -55,3 +56,12 @@ def test_delimiters_in_a_quoted_cell_are_not_columns(tmp_path):
 def test_short_rows_cannot_multiply_a_wide_header(tmp_path):
     outcome = imported(tmp_path, ",".join(f"c{n}" for n in range(2000)) + "\nx\n")
     assert outcome.code == 2 and "line 2: a row may lack at most 1,000 cells" in outcome.messages
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("format", ["json", "msgpack"])
+def test_documents_near_the_limit_are_not_rejected_by_their_estimate(format, tmp_path):
+    dump = pytest.importorskip("msgpack").packb if format == "msgpack" else json.dumps
+    documents = [{"v": ['é"]}\\' + "x" * 990] * 16_700}, {"v": [[1.5, 2.5]] * 150_000}, {"v": 1}]
+    content = (b"" if format == "msgpack" else "\n").join(map(dump, documents))
+    assert imported(tmp_path, content, "", f"file.{format}").rows == documents

@@ -219,7 +219,7 @@ CELLS = [
 @pytest.mark.parametrize("stored, format, value, note", CELLS, ids=range(len(CELLS)))
 def test_excel_cell(stored, format, value, note, load):
     data = workbook([["v"], [stored]], lambda sheet: setattr(sheet["A2"], "number_format", format))
-    found, notes = load("a.xlsx", data)
+    found, notes = load("a.xlsx", data, "--header-row", "1")
     assert found == [{"v": value}] and note in notes and bool(note) == bool(notes)
 
 

@@ -6,6 +6,7 @@ import io
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
+from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
@@ -32,6 +33,7 @@ from velocity.py.cli.formats.streams import (
     Text,
     buffered,
     chunks_of,
+    is_text,
     seekable,
     strip_code_fence,
     temporary_copy,
@@ -88,6 +90,8 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
             values = json_values.values(
                 Text(content, start, options.encoding), options.table, notes
             )
+            if not (options.format or format_of(path) or _is_json(start)) and is_text(start):
+                values = _with_format_advice(values)
         else:
             values = msgpack_values.values(content, options.table, notes)
         return Source(_until_damage(values), "line", extended_wrappers(notes), lines)
@@ -125,18 +129,35 @@ def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]
         yield number + 1, error
 
 
+def _with_format_advice(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
+    """Explain the first error of a text that is read as JSON because it fits no other format."""
+    for line, value in islice(values, 1):
+        if not isinstance(value, dict):
+            error = value if isinstance(value, InputError) else InputError("not a JSON object")
+            value = type(error)(
+                f"{error}. If the file is not JSON, specify its format, such as --format csv "
+                "--separator ' '"
+            )
+        yield line, value
+    yield from values
+
+
+def _is_json(start: bytes) -> bool:
+    return start.lstrip(b"\xef\xbb\xbf \t\r\n").startswith((b"{", b"["))
+
+
 def _implies_table(start: bytes, options: ReadOptions) -> bool:
     """Return whether a file of no recognizable format is delimited text."""
     if options.separator or export_separator(start, options):
         return True
-    is_json = start.lstrip(b"\xef\xbb\xbf \t\r\n").startswith((b"{", b"["))
-    return not is_json and bool(options.header or options.header_row or options.quote is not None)
+    has_layout = options.header or options.header_row or options.quote is not None
+    return bool(has_layout) and not _is_json(start)
 
 
 def _format(start: bytes, path: str) -> str:
     """Detect the format from the magic bytes, then from the extension, then from the content."""
     for magic, format in _MAGIC.items():
-        if start.startswith(magic):
+        if start.startswith(magic) and (format_of(path) == format or not is_text(start)):
             return format
     if start.startswith(_ZIP):
         if b"xl/" in start or b"[Content_Types].xml" in start or path.lower().endswith("xlsx"):

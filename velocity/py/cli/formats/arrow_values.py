@@ -82,9 +82,21 @@ class Converters:
             return self._each(path, "{:f}".format)
         plain = types.is_integer, types.is_floating, types.is_boolean, types.is_string
         convert = self._each(path, None if any(each(kind) for each in plain) else to_field_value)
+        if types.is_time(kind):
+            convert = self._times(convert)
         if getattr(kind, "unit", None) == "ns":
             return lambda array: convert(self._microseconds(array, path))
         return convert
+
+    def _times(self, convert: Convert) -> Convert:
+        """Keep the end of the day, which pyarrow converts to its beginning."""
+
+        def converted(array: Any) -> list[Any]:
+            end = _DAY * {"s": 1, "ms": 10**3, "us": 10**6}[array.type.unit]
+            ticks = array.view(f"int{array.type.bit_width}").to_pylist()
+            return ["24:00:00" if t == end else text for t, text in zip(ticks, convert(array))]
+
+        return converted
 
     def _each(self, path: str, convert: Callable[[Any], Any] | None) -> Convert:
         def converted(array: Any) -> list[Any]:

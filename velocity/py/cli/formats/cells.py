@@ -37,6 +37,7 @@ _SPECIAL = r"(?:[Nn]a[Nn]|NAN|[Ii]nf(?:inity)?|INF(?:INITY)?)"
 
 # The kind of a cell is the name of the group that matches it. Kinds with a digit in their name are
 # ambiguous. An IP address is text, and so is a number with a leading zero or a plus sign.
+# -0 is grouped with the powers, because only a float can hold it.
 _KIND = re.compile(
     rf"""
       (?P<integer>0|-?[1-9]\d*|-?{_GROUP}(?:[{_SPACES}]\d{{3}})+)
@@ -47,7 +48,7 @@ _KIND = re.compile(
                 |{_GROUP}(?:,\d{{3}}){{2,}}))
     | (?P<comma>-?(?:{_WHOLE}?,\d+(?:[eE][-+]?\d{{1,4}})?|{_GROUP}(?:[.{_SPACES}]\d{{3}})+,\d+
                 |{_GROUP}(?:\.\d{{3}}){{2,}}))
-    | (?P<power>-?{_WHOLE}[eE][-+]\d{{1,4}})
+    | (?P<power>-?{_WHOLE}[eE][-+]\d{{1,4}}|-0)
     | (?P<special>-?{_SPECIAL})
     | (?P<boolean>[Tt]rue|TRUE|[Ff]alse|FALSE)
     | (?P<time>\d{{4}}-\d\d-\d\d[Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d{{1,6}}0*)?)?
@@ -93,6 +94,7 @@ class Shape(NamedTuple):
     grouped: bool = False  # it has thousands separators
     accounting: bool = False  # a negative number such as (3.25)
     order: str = ""  # the only order of day and month that gives a valid date
+    versionlike: bool = False  # a date such as 1.2.2019
 
     def pattern(self) -> str:
         """Return a pattern for common cells of this shape, or "". Every match is a valid value.
@@ -136,7 +138,8 @@ def _shape_of(cell: str) -> Shape:
         if kind == "time":
             parse_time(cell)
         if kind in ("day2", "dotted", "short"):
-            return Shape(kind, order=_order(cell))
+            is_short = kind == "dotted" and len(cell) < len("01.02.2019")
+            return Shape(kind, order=_order(cell), versionlike=is_short)
         if kind in DATES:
             to_date(cell, None)
     except ValueError:

@@ -240,7 +240,10 @@ def _range_index(schema: Any, count: Callable[[], int], notes: Notes) -> tuple[s
     elif str(name) in schema.names:
         reason = f"a column has the same name, {name!r}"
     elif length != count():
-        reason = f"{name!r} does not match the number of rows"
+        reason = (
+            f"the file does not record which values of {name!r} belong to its rows, as happens in "
+            "partitions. To keep them, write the table with to_parquet(index=True)"
+        )
     else:
         return str(name), index
     notes.add(f"the pandas index {index} is not imported, because {reason}", ("index", name))

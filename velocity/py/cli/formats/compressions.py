@@ -13,7 +13,14 @@ from contextlib import contextmanager
 from typing import IO, Any
 
 from velocity.py.cli.common.errors import CorruptInputError
-from velocity.py.cli.formats.streams import CHUNK, START, buffered, chunks_of, missing_library
+from velocity.py.cli.formats.streams import (
+    CHUNK,
+    START,
+    buffered,
+    chunks_of,
+    is_text,
+    missing_library,
+)
 
 _ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
 _MAGIC = {
@@ -39,7 +46,7 @@ def decompressed(file: io.BufferedReader, path: str) -> io.BufferedReader:
     """
     start = file.peek(START)
     for ending, magics in _MAGIC.items():
-        if start.startswith(magics):
+        if start.startswith(magics) and not is_text(start):
             return buffered(_content(file, ending))
         if _ending(path) == ending and any(magic.startswith(start) for magic in magics):
             raise _corrupt(_TRUNCATED)

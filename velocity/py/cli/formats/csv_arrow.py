@@ -66,7 +66,8 @@ def arrow_parser(dialect: Dialect, width: int, size: int) -> ArrowParser | None:
     Under a limit of the address space, pyarrow may abort the process instead of raising an error.
     """
     is_limited = resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY
-    is_simple = (dialect.separator + dialect.quote).isascii() and not dialect.spaced
+    is_ascii = (dialect.separator + dialect.quote).isascii()
+    is_simple = is_ascii and not dialect.spaced and not dialect.escape
     if size < SIZE_MIN or not 0 < width <= COLUMNS_MAX or is_limited or not is_simple:
         return None
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -11,7 +12,13 @@ from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.blocks import Block, Cells, block_of
 from velocity.py.cli.formats.csv_arrow import arrow_parser
 from velocity.py.cli.formats.dialect import Dialect
-from velocity.py.cli.formats.header import REPEATED_HEADER, Header, Occurrences, too_many_cells
+from velocity.py.cli.formats.header import (
+    EMPTY_ROW,
+    REPEATED_HEADER,
+    Header,
+    Occurrences,
+    too_many_cells,
+)
 from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.tokenizer import PIECE, QUOTE_ADVICE, Tokenizer
 
@@ -22,6 +29,9 @@ _SHORT = (
     "whether the file is truncated"
 )
 _SPANNING = "a quoted cell spans lines that could each be a row"
+_QUOTED_EMPTY = (
+    'empty cells in quotes ("") are imported as null. Use --no-guess to keep them as empty strings'
+)
 
 
 class Failure(NamedTuple):
@@ -48,6 +58,8 @@ class Body:
         # The first cells of the rows that may be empty or a header.
         marked = [f"\ufeff{q}{name}{q}" for name in header.names for q in ("", '"')]
         self._suspects = {"", "\ufeff", *header.names, *marked}
+        pair, inner = re.escape(2 * dialect.quote), rf"[^{re.escape(dialect.separator)}\r\n]"
+        self._quoted_empty = re.compile(f"{pair}(?<!{inner}{pair})(?!{inner})") if pair else None
 
     def blocks(
         self, tokenizer: Tokenizer, totals_line: int = 0, notes: list[str] | None = None
@@ -60,8 +72,13 @@ class Body:
         self._spanning = Occurrences("line", f"{_SPANNING}. {QUOTE_ADVICE}")
         self._repeated = Occurrences("line", REPEATED_HEADER)
         self._kept = Occurrences("line", "the row equals the header, and is imported as data")
+        self._empty = Occurrences("line", EMPTY_ROW)
+        is_noted = not self._options.guess
         try:
             while piece := tokenizer.piece():
+                if not is_noted and notes is not None and self._has_quoted_empty(piece):
+                    is_noted = True
+                    notes.append(_QUOTED_EMPTY)
                 block = self._regular(piece, tokenizer.line + 1, totals_line)
                 if block:
                     tokenizer.line += len(block.lines)
@@ -70,12 +87,17 @@ class Body:
         except CorruptInputError as error:
             yield Failure(tokenizer.first_line, error)
         if notes is not None:
-            for each_kind in (self._short, self._spanning, self._repeated, self._kept):
+            for each_kind in (self._short, self._spanning, self._repeated, self._kept, self._empty):
                 notes += each_kind.notes()
+
+    def _has_quoted_empty(self, piece: str) -> bool:
+        return bool(self._quoted_empty and self._quoted_empty.search(piece))
 
     def _regular(self, piece: str, line: int, totals_line: int) -> Block | None:
         """Parse a piece with pyarrow, if none of its rows requires a decision."""
         if self._arrow is None or line <= self._header.last_line or len(piece) > 2 * PIECE:
+            return None
+        if not self._options.guess and self._has_quoted_empty(piece):
             return None
         block = self._arrow.parse(piece, line)
         if block is None or totals_line in block.lines:
@@ -97,8 +119,14 @@ class Body:
             if not isinstance(cells, InputError):
                 if tokenizer.line > line:
                     self._check_quotes(line, tokenizer.lines)
+                if not self._options.guess:
+                    cells = tokenizer.with_quoted_empty(cells, self._dialect)
                 if len(cells) != width or suspects.issuperset(map(str.strip, cells[:2])):
                     cells = self._adjusted(line, cells)
+                if isinstance(cells, InputError) and (
+                    tip := tokenizer.escape_advice(self._dialect)
+                ):
+                    cells = InputError(f"{cells}. {tip}")
             if isinstance(cells, list) and cells:
                 lines.append(line)
                 rows.append(cells)
@@ -114,8 +142,14 @@ class Body:
     def _adjusted(self, line: int, cells: list[str]) -> list[str] | InputError:
         """Return a row with one cell per column, or without cells if it is not data."""
         width = self._width
-        if not any(map(str.strip, cells) if self._guess else cells):
+        if not cells and width != 1:  # an empty line
             return []
+        is_null = width == 1 and cells == [""]  # written as "", to differ from an empty line
+        is_empty = not any(map(str.strip, cells) if self._guess else cells)
+        if self._options.guess and is_empty and not is_null:
+            self._empty.add(line)
+            return []
+        cells = cells or [""]
         if any(map(str.strip, cells[width:])):
             return too_many_cells(len(cells), width)
         if len(cells) < width - MISSING_MAX:
@@ -146,7 +180,8 @@ class Body:
         fits = Counter(
             each.count(separator) == self._width - 1 for each in io.StringIO(text) if each != "\n"
         )
-        is_quoted = '""' in text  # only a program that quotes cells doubles quotes
+        # Only a program that quotes cells doubles or escapes quotes.
+        is_quoted = '""' in text or self._dialect.escape
         if is_quoted or fits[True] <= fits[False]:
             return
         if separator not in ",;":  # tabs are rare within cells, and TSV is often not quoted

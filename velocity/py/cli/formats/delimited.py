@@ -20,11 +20,18 @@ from velocity.py.cli.formats.blocks import Block, Cells
 from velocity.py.cli.formats.cells import converter, mismatch, to_float, unguarded
 from velocity.py.cli.formats.csv_body import Body, Failure
 from velocity.py.cli.formats.dialect import SAMPLE, declared_separator, detect, export_separator
-from velocity.py.cli.formats.header import SAMPLE_ROWS, Row, are_totals, find_header, totals_columns
-from velocity.py.cli.formats.inference import Column, Decision, decide_all, usual_mark
+from velocity.py.cli.formats.header import SAMPLE_ROWS, Row, find_header
+from velocity.py.cli.formats.inference import (
+    Column,
+    Decision,
+    decide_all,
+    padding_notes,
+    usual_mark,
+)
 from velocity.py.cli.formats.options import ALL_COLUMNS, ReadOptions
 from velocity.py.cli.formats.streams import Text
-from velocity.py.cli.formats.tokenizer import PIECE, Tokenizer
+from velocity.py.cli.formats.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
+from velocity.py.cli.formats.totals import Sum, are_totals, totals_columns
 
 COLUMN_NOTES_MAX = 50
 
@@ -165,13 +172,14 @@ class Delimited:
             return False
         usual = self._options.decimal or usual_mark(columns, self._dialect.separator) or "."
         marks = {at: min(columns[at].marks(), default=usual) for at in summed}
-        totals = dict.fromkeys(summed, 0.0)
+        totals = {at: Sum() for at in summed}
         for block in self._blocks():
             others = block.part(slice(-1)) if block.lines[-1] == line else block
             for at, mark in marks.items():
-                totals[at] += sum(_number(cell, mark) or 0 for cell in others.columns[at].texts())
+                for cell in others.columns[at].texts():
+                    totals[at].add(_number(cell, mark))
         pairs = [(_number(cells[at], mark), totals[at]) for at, mark in marks.items()]
-        return are_totals(pairs, f"line {line}", self._notes)
+        return are_totals(cells, pairs, f"line {line}", self._notes)
 
     def _decide(self, columns: list[Column]) -> list[Decision]:
         decisions = decide_all(columns, self._options, self._dialect.separator, self._is_export)
@@ -179,6 +187,7 @@ class Delimited:
         self._notes += notes[:COLUMN_NOTES_MAX]
         if notes[COLUMN_NOTES_MAX:]:
             self._notes.append(f"{len(notes) - COLUMN_NOTES_MAX} more notes on columns are omitted")
+        self._notes += padding_notes(self._header.names, decisions)
         return decisions
 
     def _converted(self, block: Block) -> Iterator[Run | Failure]:
@@ -223,7 +232,10 @@ class Delimited:
         return list(map(values.get, texts))
 
     def _strings(self, cells: Cells) -> list[Any]:
-        strings = cells.strings()
+        if self._options.guess:
+            strings = cells.strings()
+        else:
+            strings = ["" if text is QUOTED_EMPTY else text or None for text in cells.texts()]
         if not self._unguards() or "\n'" not in "\n" + "\n".join(filter(None, strings)):
             return strings
         restored = [each and unguarded(each) for each in strings]

@@ -6,7 +6,7 @@ import csv
 import io
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import InputError
@@ -25,16 +25,39 @@ class Dialect(NamedTuple):
     separator: str
     quote: str = '"'
     spaced: bool = False  # spaces after a delimiter are skipped
+    escape: str = ""  # within a quoted cell, it precedes a quote or itself
 
     def reader(self, lines: Iterable[str], strict: bool = True) -> Any:
         return reader(
-            lines,
+            self._unescaped(lines) if self.escape else lines,
             delimiter=self.separator,
             quotechar=self.quote or None,
             quoting=csv.QUOTE_MINIMAL if self.quote else csv.QUOTE_NONE,
             skipinitialspace=self.spaced,
             strict=strict,
         )
+
+    def _unescaped(self, lines: Iterable[str]) -> Iterator[str]:
+        """Rewrite escaped quotes as doubled ones.
+
+        The csv module's own option would remove the character everywhere, as from a Windows path.
+        """
+        quote, escape = re.escape(self.quote), re.escape(self.escape)
+        before = re.escape(self.separator + " " * self.spaced)
+        content = f"(?:[^{quote}{escape}]+|{escape}.?|{quote}{quote})*"
+        cell = re.compile(f"(?<![^{before}]){quote}({content})({quote}?)", re.DOTALL)
+        escaped = re.compile(f"{escape}([{quote}{escape}])")
+        plain = {self.quote: 2 * self.quote, self.escape: self.escape}
+        is_open = False
+
+        def rewritten(found: re.Match[str]) -> str:
+            nonlocal is_open
+            is_open = not found[2]
+            return self.quote + escaped.sub(lambda each: plain[each[1]], found[1]) + found[2]
+
+        for line in lines:
+            opening = self.quote * is_open  # the line continues a cell
+            yield cell.sub(rewritten, opening + line)[len(opening) :]
 
 
 def declared_separator(sample: str) -> str | None:
@@ -60,10 +83,11 @@ def export_separator(start: bytes, options: ReadOptions) -> str | None:
 def detect(sample: str, options: ReadOptions, notes: list[str]) -> Dialect:
     """Return the dialect of a file that begins with `sample`. Raises InputError if ambiguous."""
     quote = '"' if options.quote is None else options.quote
+    escape = options.escape if quote and options.escape and options.escape != quote else ""
     usual = "\t" if options.format == "tsv" else ","
     separator = options.separator or usual
     if options.guess and not options.separator and not (usual == "\t" and usual in sample):
-        separator = _separator(sample, quote)
+        separator = _separator(sample, Dialect(usual, quote, escape=escape))
         if separator != "," and separator != usual:
             notes.append(f"the delimiter is {_SEPARATORS[separator]}. Use --separator to change it")
     if separator == quote:
@@ -72,7 +96,7 @@ def detect(sample: str, options: ReadOptions, notes: list[str]) -> Dialect:
     is_spaced = options.guess and 0 < spaced == sample.count(separator) - quoted
     if is_spaced and separator != " ":
         notes.append("spaces after the delimiters are skipped. Use --no-guess to keep them")
-    return Dialect(separator, quote, is_spaced or separator == " ")
+    return Dialect(separator, quote, is_spaced or separator == " ", escape)
 
 
 def separates(sample: str) -> bool:
@@ -80,9 +104,10 @@ def separates(sample: str) -> bool:
     return any(_widths(sample, Dialect(each))[0] > 1 for each in _SEPARATORS)
 
 
-def _separator(sample: str, quote: str) -> str:
+def _separator(sample: str, dialect: Dialect) -> str:
     """Detect the delimiter: the one that gives the most rows the same number of cells."""
-    fits = {each: _widths(sample, Dialect(each, quote)) for each in _SEPARATORS if each != quote}
+    possible = (each for each in _SEPARATORS if each != dialect.quote)
+    fits = {each: _widths(sample, dialect._replace(separator=each)) for each in possible}
     shares = {each: share for each, (width, share) in fits.items() if width > 1}
     likely = [each for each, share in shares.items() if share == max(shares.values())]
     if len(likely) > 1:

@@ -42,6 +42,11 @@ def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
         for selection in selections:
             with selection.table() as table:
                 sheet = book.create_sheet(_title(selection.collection.name, book.sheetnames))
+                if sheet.title != selection.collection.name:
+                    selection.add_warning(
+                        f"the sheet is named {sheet.title!r}, because Excel limits the length and "
+                        "the characters of names, and ignores their case"
+                    )
                 _fill(sheet, selection, table)
     except InputError:
         for sheet in book.worksheets:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 from velocity.py.cli.formats.compressions import ENDINGS
 
 _FORMATS = {
@@ -14,9 +16,14 @@ _FORMATS = {
 }
 
 
-def format_of(path: str) -> str | None:
-    """Return the format of the extension, ignoring compression suffixes; None if it is unknown."""
-    parts = path.lower().split(".")
+def extension_of(path: str) -> str:
+    """Return the extension without its point, ignoring compression suffixes; "" if it has none."""
+    parts = os.path.basename(path).lower().split(".")
     while len(parts) > 1 and parts[-1] in ENDINGS:
         parts.pop()
-    return _FORMATS.get(parts[-1]) if len(parts) > 1 else None
+    return parts[-1] if len(parts) > 1 else ""
+
+
+def format_of(path: str) -> str | None:
+    """Return the format of the extension, or None if it is unknown."""
+    return _FORMATS.get(extension_of(path))

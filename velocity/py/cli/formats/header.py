@@ -1,4 +1,4 @@
-"""Finds the header of a table, and the rows of units and totals that are not data.
+"""Finds the header of a table, and a row of units below it.
 
 A row is skipped only if there is evidence that it is not data. Where the header could be either of
 two rows, the user must pass --header-row.
@@ -6,7 +6,6 @@ two rows, the user must pass --header-row.
 
 from __future__ import annotations
 
-import math
 import re
 from collections import Counter
 from collections.abc import Sequence
@@ -14,6 +13,7 @@ from typing import Any, NamedTuple
 
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.cells import NUMBERS, TEXT, shape_of
+from velocity.py.cli.formats.notes import quoted
 from velocity.py.cli.formats.options import ReadOptions
 
 SAMPLE_ROWS = 100  # rows that are searched for the header
@@ -25,13 +25,9 @@ _DIGITS = re.compile(r"\d+")
 _VALUE = re.compile(r"[^\s@]+@[^\s@.]+\.[^\s@]+|https?://\S+|[0-9a-f-]{24,}|true|false", re.I)
 _COMMENT = re.compile(r"(?:#|//)+(\s?)")
 _UNIT = re.compile(
-    r"\(.+\)|\[.+\]|(?:in )?(?:[/·*]?(?:[kcmµμnMGT]?(?:m|g|s|l|L|Wh?|Hz|Pa|mol|B|V|J|N)|t|h|min|ha"
-    r"|bar|ft|lbs?|oz|mph|rpm|ppm|pcs|years|days|hours|°[CF]?|[%‰€$£¥]|EUR|USD|GBP)[23²³]?){1,3}"
-)
-_TOTAL = re.compile(
-    r"\W*(?:(?:grand|sub|sum|overall)[ -]?)?(?:totals?|totale|totaal|sum|summe|gesamt|gesamtsumme|"
-    r"insgesamt|somme|suma|average|mean|итого|всего|合計|合计|总计|總計)\b.*",
-    re.IGNORECASE | re.DOTALL,
+    r"[(\[]?(?:in )?(?:[/·*]?(?:(?:[kcmµμn]?m|ft|s)[23²³]?|[kcmµμnMGT]?(?:g|s|l|L|Wh?|Hz|Pa|mol|B|V"
+    r"|J|N)|t|h|min|ha|bar|lbs?|oz|mph|rpm|ppm|pcs|°[CF]?|[%‰€$£¥]|EUR|USD|GBP|percent|count"
+    r"|(?:year|month|week|day|hour|minute|second|ton|tonne|unit|piece|person)s)){1,3}[)\]]?"
 )
 
 
@@ -98,16 +94,38 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
         return _header(rows[0], list(rows[0].cells), unit)
     if not options.header_row:
         at = _header_index(rows, options, unit)
-        _check_names(rows[at], rows[at + 1 :], options, unit, notes)
-        if at:
-            notes.append(f"skipped {at} {'row' if at == 1 else 'rows'} above the header")
+        _check_names(rows[at], rows[at + 1 :], options, unit)
+        notes += _header_notes(rows, at, options, unit)
         rows = rows[at:]
     header = _header(rows[0], _names(rows[0].cells), unit)
     if not _has_units([row for row in rows if row.cells != rows[0].cells]):
         return header
-    units = " ".join(filter(None, _names(rows[1].cells)))
-    notes.append(f"skipped a row of units below the header: {units}")
+    notes.append(
+        f"{unit} {rows[1].line}: skipped a row of units ({quoted(rows[1].cells)}). {KEEP_ADVICE}"
+    )
     return header._replace(last_line=rows[1].line)
+
+
+def _header_notes(rows: list[Row], at: int, options: ReadOptions, unit: str) -> list[str]:
+    """Report the choice of the header, unless it is the first row and evidently has names."""
+    row = rows[at]
+    choice = f"{unit} {row.line} is used as the header ({quoted(row.cells)})"
+    if at:
+        above = quoted([" ".join(_names(each.cells)) for each in rows[:at]])
+        return [
+            f"skipped {at} {'row' if at == 1 else 'rows'} above the header ({above}): {choice}. "
+            "Use --header-row to change that"
+        ]
+    first = row.cells[0][:200].strip()
+    if _COMMENT.match(first) and len(first) > 1:
+        return [f"{choice}. If it is a comment, use --header-row"]
+    if any(map(options.is_id, row.cells)) or _names_typed_column(row, rows[1:]):
+        return []
+    return [f"{choice}. If it is data, use --header. If it is a title, use --header-row"]
+
+
+def _names_typed_column(row: Row, below: list[Row]) -> bool:
+    return any(_is_typed(_column(below, at)) for at, name in enumerate(row.cells) if name)
 
 
 def _names(cells: Sequence[str]) -> list[str]:
@@ -164,17 +182,17 @@ def _is_comment(row: Row) -> bool:
 
 def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadOptions) -> bool:
     """Return whether the rows above a possible header are certainly not a table themselves."""
-    is_evident = (
-        (header.line > above[-1].line + 1 and below[0].line == header.line + 1)
-        or any(map(options.is_id, header.cells))
-        or any(_is_typed(_column(below, at)) for at, name in enumerate(header.cells) if name)
-    )
+    is_apart = header.line > above[-1].line + 1 and below[0].line == header.line + 1
+    is_marked = is_apart or any(map(options.is_id, header.cells))
+    is_evident = is_marked or _names_typed_column(header, below)
     comments = [row for row in above if _is_comment(row)]
     if comments and len(_names(comments[-1].cells)) >= _size(header) and not is_evident:
         return False  # the header may be written as a comment
     others = [row for row in above if not _is_comment(row)]
     pairs = [row for row in others if filled(row.cells) > 1]
     if not pairs:
+        if others and len(others[0].cells) >= _size(header) and not _is_title(others[0]):
+            return is_marked  # such as "name,,", which may be a header with unnamed columns
         recurs = any(set(_names(header.cells)).intersection(row.cells) - {""} for row in below)
         return is_evident or (all(map(_is_title, others)) and not recurs)
     if all(_first_value(row.cells).endswith(":") for row in pairs):  # such as "Account:", 12
@@ -231,9 +249,7 @@ def _value_in(row: Row, below: list[Row], options: ReadOptions) -> str | None:
     return None
 
 
-def _check_names(
-    row: Row, below: list[Row], options: ReadOptions, unit: str, notes: list[str]
-) -> None:
+def _check_names(row: Row, below: list[Row], options: ReadOptions, unit: str) -> None:
     """Raise InputError if the row that would be the header may be something else."""
     if any("\0" in cell for cell in row.cells):
         raise InputError(f"{unit} {row.line}: not a text file: a column name contains a NUL byte")
@@ -245,11 +261,6 @@ def _check_names(
         )
     if _is_comment(row):
         raise _comment_error(row, unit)
-    first = row.cells[0][:200].strip()
-    if _COMMENT.match(first) and len(first) > 1:
-        notes.append(
-            f"{unit} {row.line} is used as the header. If it is a comment, use --header-row"
-        )
 
 
 def _comment_error(row: Row, unit: str) -> InputError:
@@ -273,32 +284,6 @@ def _has_units(rows: list[Row]) -> bool:
         if any(shape.kind not in NUMBERS for shape in shapes):
             return False
     return True
-
-
-def totals_columns(cells: Sequence[str], rows: int, counts: Sequence[int]) -> list[int] | None:
-    """Return the columns with the sums, if the last row resembles a row of totals, else None.
-
-    Such a row has a label such as "Total", and is empty in a column that all others fill. `counts`
-    has the number of values of each column in the `rows` other rows.
-    """
-    has_gap = any(count == rows and not cell.strip() for count, cell in zip(counts, cells))
-    if rows < 2 or not has_gap or not _TOTAL.fullmatch(_first_value(cells)[:200]):
-        return None
-    return [at for at, cell in enumerate(cells) if cell.strip()][1:]
-
-
-def are_totals(pairs: Sequence[tuple[Any, float]], place: str, notes: list[str]) -> bool:
-    """Return whether each value is the sum that it is paired with, and report the decision."""
-    if pairs and all(
-        type(value) in (int, float) and math.isclose(value, total) for value, total in pairs
-    ):
-        notes.append(f"skipped a row of totals at the end ({place})")
-        return True
-    notes.append(
-        f"{place} resembles a row of totals, but is imported because its values are not the sums "
-        "of their columns"
-    )
-    return False
 
 
 def too_many_cells(cells: int, columns: int) -> InputError:
@@ -325,4 +310,6 @@ class Occurrences:
         return [f"{self._unit} {self._first}{others}: {self._text}"] if self._count else []
 
 
-REPEATED_HEADER = "skipped a repetition of the header. Use --no-guess to keep it"
+KEEP_ADVICE = "Use --no-guess to keep it"
+REPEATED_HEADER = f"skipped a repetition of the header. {KEEP_ADVICE}"
+EMPTY_ROW = f"skipped a row whose cells are all empty. {KEEP_ADVICE}"

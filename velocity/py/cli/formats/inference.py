@@ -14,6 +14,7 @@ from typing import NamedTuple
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.blocks import Cells
 from velocity.py.cli.formats.cells import DATES, NUMBERS, TEXT, Shape, shape_of
+from velocity.py.cli.formats.notes import quoted
 from velocity.py.cli.formats.options import ReadOptions, null_advice, types_option
 from velocity.py.language.id_field import ID
 
@@ -43,6 +44,15 @@ class Decision(NamedTuple):
     mark: str = "."
     order: str | None = None
     plain: bool = False  # the cells are numbers that int() or float() accept as they are
+    padded: Example | None = None  # a number that loses trailing zeros
+
+
+class Conventions(NamedTuple):
+    """What the rest of the file suggests for cells that fit two notations. None: it is unclear."""
+
+    separator: str
+    mark: str | None
+    order: str | None  # of dates with points
 
 
 class Column:
@@ -127,6 +137,15 @@ class Column:
         """Return whether the three digits after a shape's separator are thousands."""
         return "3" in shape.kind and self.marks() == {"," if shape.kind == "point3" else "."}
 
+    def _proves_grouping(self) -> bool:
+        """Return whether the cells are such as 1.200 and 30.
+
+        A program that pads decimals would write 30.000, and one that does not would write 1.2.
+        """
+        is_padded = any(shape.padded and "3" in shape.kind for shape in self.shapes)
+        integer = self.shapes.get(Shape("integer"))
+        return is_padded and integer is not None and len(integer.cell.lstrip("-")) <= 3
+
     def compare(self, cells: Iterable[str]) -> None:
         """Search an irregular column for two cells that would become the same number."""
         for cell in dict.fromkeys(map(str.strip, cells)) if not self._collision else ():
@@ -151,31 +170,28 @@ class Column:
             lambda shape: shape.grouped or shape.accounting or shape.kind.startswith("comma")
         )
 
-    def decide(self, options: ReadOptions, usual_mark: str | None, separator: str) -> Decision:
-        """Decide the conversion. Raises InputError if the cells are ambiguous.
-
-        `usual_mark` is the decimal mark for numbers such as 1.234, if the file implies one.
-        """
+    def decide(self, options: ReadOptions, usual: Conventions) -> Decision:
+        """Decide the conversion. Raises InputError if the cells are ambiguous."""
         type, kinds = options.type_of(self.name), self.kinds()
         if type in ("int", "float"):
-            decision = Decision(type, mark=self._mark(options.decimal, usual_mark))
+            decision = Decision(type, mark=self._mark(options.decimal, usual.mark, type == "int"))
         elif type == "date":
-            decision = Decision(type, order=options.dates or self._order(None))
+            decision = Decision(type, order=options.dates or self._order(None, usual.order))
         elif type != "auto":
             decision = Decision(type)
         elif self.is_numeric():
-            decision = self._numbers(options.decimal, usual_mark, separator)
+            decision = self._numbers(options.decimal, usual)
         elif kinds in ({"boolean"}, {"time"}):
             decision = Decision("bool" if "boolean" in kinds else "datetime")
         elif kinds and kinds <= DATES:
-            decision = self._dates(options.dates)
+            decision = self._dates(options.dates, usual.order)
         else:
             decision = self._text()
         if not self._blank or decision.type == "string":
             return decision
         note = (
             f"column {self.name!r}: cells with only spaces, as in line {self._blank}, are imported "
-            "as null"
+            f"as null. To keep them, use {types_option(self.name, 'string')}"
         )
         return decision._replace(notes=[*decision.notes, note])
 
@@ -193,8 +209,16 @@ class Column:
             return self._strings(f"line {text.line} has {text.cell!r}{null_advice(text.cell)}")
         return Decision("string")
 
-    def _mark(self, decimal: str | None, usual_mark: str | None) -> str:
+    def _unproven_group(self, mark: str | None) -> Example | None:
+        """Return a cell that the mark would multiply by 1,000 without evidence in this column."""
+        if self.marks() or self._proves_grouping():
+            return None
+        return self._first(lambda shape: "3" in shape.kind and _MARKS[shape.kind[:-1]] != mark)
+
+    def _mark(self, decimal: str | None, usual_mark: str | None, is_int: bool = False) -> str:
         marks = self.marks()
+        if not is_int and self._unproven_group(usual_mark):
+            usual_mark = None
         mark = decimal or (marks.pop() if len(marks) == 1 else usual_mark)
         if mark is None and (three := self._first(lambda shape: "3" in shape.kind)):
             raise InputError(
@@ -204,22 +228,28 @@ class Column:
             )
         return mark or "."
 
-    def _numbers(self, decimal: str | None, usual_mark: str | None, separator: str) -> Decision:
-        marks = self.marks()
+    def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
+        marks, separator = self.marks(), usual.separator
         if len(marks) > 1:
             return self._strings("it has both decimal points and decimal commas")
         marked = self._first(lambda shape: shape.kind in _MARKS)
         if decimal and marks - {decimal}:
             return self._strings(f"{marked} is not a number with the decimal mark {decimal!r}")
-        if not decimal and separator == "," and marks == {","} and not self.is_certain():
+        may_be_list = separator == "," or (separator != ";" and self.is_irregular())
+        if not decimal and marks == {","} and may_be_list and not self.is_certain():
             return self._strings(
                 f"{marked} may be a list or a code. If it is a number, use --decimal ',' or "
                 f"{types_option(self.name, 'float')}"
             )
+        if not decimal and separator == "," and (group := self._unproven_group(".")):
+            return self._strings(
+                f"{group} may be a list or a code. If it is a number, specify the decimal mark "
+                "with --decimal '.' or --decimal ','"
+            )
         if self._collision:
             advice = types_option(self.name, "float")
             return self._strings(f"{self._collision}. To convert them, use {advice}")
-        mark = self._mark(decimal, usual_mark)
+        mark = self._mark(decimal, usual.mark)
         thousands = "comma3" if mark == "." else "point3"
         is_whole = all(
             shape.kind in ("integer", "long", thousands) or (shape.grouped and not shape.decimals)
@@ -232,6 +262,9 @@ class Column:
             [*notes, *self._doubts()],
             mark,
             plain=plain and (is_whole or "long" not in self.kinds()),
+            padded=self._first(
+                lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
+            ),
         )
 
     def _notation_notes(self, mark: str, thousands: str, separator: str) -> list[str]:
@@ -253,12 +286,9 @@ class Column:
         """Report numbers that may be something else, or may have been rounded."""
         name, notes, first = self.name, [], next(iter(self.shapes.values()))
         if negative := self._first(lambda shape: shape.accounting):
-            notes.append(f"column {name!r}: {negative} is read as a negative number")
-        if self.is_irregular():
-            padded = self._first(lambda shape: shape.padded and shape.decimals > 1)
             notes.append(
-                f"column {name!r} is imported as numbers, so {padded} loses its trailing zero. If "
-                f"they are versions or codes, use {types_option(name, 'string')}"
+                f"column {name!r}: {negative} is read as a negative number. To keep the text, use "
+                f"{types_option(name, 'string')}"
             )
         if _ROUNDED.fullmatch(first.cell):
             notes.append(
@@ -276,10 +306,11 @@ class Column:
             )
         return notes
 
-    def _order(self, dates: str | None) -> str:
-        """Return the order of day and month. With points between them, the day is usually first."""
+    def _order(self, dates: str | None, usual_order: str | None) -> str:
+        """Return the order of day and month."""
         order = next((shape.order for shape in self.shapes if shape.order), dates)
-        if order is None and (example := self._first(lambda shape: shape.kind == "day2")):
+        unclear = ("day2",) if usual_order else ("day2", "dotted")
+        if order is None and (example := self._first(lambda shape: shape.kind in unclear)):
             raise InputError(
                 f"line {example.line}: {example.cell} in column {self.name!r} is ambiguous: it may "
                 "start with the day or the month. Use --dates dmy or --dates mdy, or "
@@ -287,13 +318,18 @@ class Column:
             )
         return order or "dmy"
 
-    def _dates(self, dates: str | None) -> Decision:
+    def _dates(self, dates: str | None, usual_order: str | None) -> Decision:
         if len({shape.order for shape in self.shapes} - {""}) > 1:
             return self._strings("some of its dates start with the day and others with the month")
-        order = self._order(dates)
+        if not dates and (short := self._first(lambda shape: shape.versionlike)):
+            return self._strings(
+                f"{short} may be a version. If it is a date, use --dates dmy or --dates mdy"
+            )
+        order = self._order(dates, usual_order)
         if order == dates:
             return Decision("date", order=order)
-        note = f"column {self.name!r}: dates are converted to YYYY-MM-DD"
+        first = next(iter(self.shapes.values()))
+        note = f"column {self.name!r}: dates are converted to YYYY-MM-DD, such as {first.cell!r}"
         if proof := self._first(lambda shape: shape.order):
             note += f", in the order {order} because of {proof}"
             note += f", despite --dates {dates}" if dates else ""
@@ -320,12 +356,28 @@ def decide_all(
         return type == "string"
 
     converted = [column for column in columns if not is_string(column)]
-    mark = "." if is_export else usual_mark(converted, separator)
+    has_month_first = any(shape.order == "mdy" for each in converted for shape in each.shapes)
+    usual = Conventions(
+        "," if is_export else separator,
+        "." if is_export else usual_mark(converted, separator),
+        None if has_month_first else "dmy",
+    )
     return [
-        Decision("string")
-        if is_string(column)
-        else column.decide(options, mark, "," if is_export else separator)
+        Decision("string") if is_string(column) else column.decide(options, usual)
         for column in columns
+    ]
+
+
+def padding_notes(names: Sequence[str], decisions: Sequence[Decision]) -> list[str]:
+    """Return one note for all columns whose numbers lose trailing zeros."""
+    padded = {name: each.padded for name, each in zip(names, decisions) if each.padded}
+    if not padded:
+        return []
+    first, *others = padded
+    return [
+        f"column {first!r}: {padded[first]} loses its trailing zeros"
+        f"{f', as do numbers in {quoted(others)}' if others else ''}. For versions or codes, use "
+        f"{types_option(first, 'string')}"
     ]
 
 
@@ -333,7 +385,8 @@ def usual_mark(columns: Iterable[Column], separator: str) -> str | None:
     """Return the decimal mark for columns that fit both, or None if the file does not imply one.
 
     Spreadsheets write decimal points with the delimiter ',' and decimal commas with ';'. A column
-    that may hold lists, codes or versions is no evidence.
+    that may hold lists, codes or versions is no evidence. This mark alone never makes a
+    separator one of thousands.
     """
     numeric = [column for column in columns if column.is_numeric()]
     marks = {mark for column in numeric for mark in column.marks()}

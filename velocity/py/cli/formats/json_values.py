@@ -14,8 +14,9 @@ from typing import Any
 from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import is_out_of_float_range
 from velocity.py.cli.formats.conversion import duplicate_field, is_rounded
-from velocity.py.cli.formats.limits import CONTAINERS_MAX, DOCUMENT_MAX, too_deep, too_large
+from velocity.py.cli.formats.limits import TABLE_ADVICE, too_deep
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.stored_size import LARGE, JsonSize
 from velocity.py.cli.formats.streams import Text
 from velocity.py.cli.formats.tables import not_found
 
@@ -24,8 +25,6 @@ VALUE_MAX = 1 << 27  # characters per value: enough for a 16 MiB document in any
 _TOKEN_MAX = 16  # an error this close to the end of the window may be an incomplete token
 _DIGITS_MAX = 100  # of an integer that is converted, which takes quadratic time
 _SPACE = re.compile(r"[\s\ufeff]*")
-_STRUCTURE = re.compile(r'[][{}"]')
-_STRING_END = re.compile(r'\\.|"')
 _NUMBER_END = re.compile(r"[-+.eE\d]*\Z")
 
 
@@ -160,8 +159,8 @@ class _Json:
                     raise self._unreadable(error.msg, error.pos) from None
             except RecursionError:
                 raise too_deep() from None
-            if _has_too_many_values(self._text, self._at):
-                raise InputError(f"{too_large()}. To import a list that it contains, use --table")
+            if len(self._text) - self._at > LARGE and self._text[self._at] in "[{":
+                self._fill_large()
         line = self._line
         self._move(end)
         return line, self._problem or value
@@ -210,8 +209,7 @@ class _Json:
     def _fill(self) -> bool:
         """Double the window, so that a long value is parsed only a few times."""
         held = len(self._text) - self._at
-        if held > VALUE_MAX:
-            raise InputError(f"the document has more than {VALUE_MAX >> 20} million characters")
+        _check_length(held)
         parts, size = [self._text[self._at :]], 0
         while size <= held and (piece := self._source.read()) is not None:
             parts.append(piece)
@@ -219,6 +217,19 @@ class _Json:
         if size:
             self._text, self._at = "".join(parts), 0
         return size > 0
+
+    def _fill_large(self) -> None:
+        """Extend the window to the end of an array or object. Raises InputError if too large."""
+        parts, size = [self._text[self._at :]], JsonSize()
+        held, has_ended = len(parts[0]), size.ends_in(parts[0][1:])
+        try:
+            while not has_ended and (piece := self._source.read()) is not None:
+                parts.append(piece)
+                held += len(piece)
+                _check_length(held)
+                has_ended = size.ends_in(piece)
+        finally:
+            self._text, self._at = "".join(parts), 0
 
     def _unreadable(self, why: str, at: int) -> InputError:
         """Return a syntax error that quotes the text at position `at`."""
@@ -236,27 +247,8 @@ class _Json:
         return InputError(f"invalid JSON: {why.removesuffix(' at')}{where}, at {excerpt!r}")
 
 
-def _has_too_many_values(text: str, at: int) -> bool:
-    """Return whether the value at `at`, which may be incomplete, cannot fit in a document.
-
-    Parsed, such a value would take up to 25 times the memory of its text.
-    """
-    containers = text.count("[", at) + text.count("{", at)
-    if containers <= CONTAINERS_MAX and text.count(",", at) <= DOCUMENT_MAX:
-        return False
-    containers = commas = depth = 0
-    while found := _STRUCTURE.search(text, at):
-        commas += text.count(",", at, found.start())
-        at = found.end()
-        if found[0] == '"':
-            ends = (each.end() for each in _STRING_END.finditer(text, at) if each[0] == '"')
-            at = next(ends, len(text))
-        elif found[0] in "[{":
-            containers, depth = containers + 1, depth + 1
-        else:
-            depth -= 1
-        if not depth or containers > CONTAINERS_MAX:
-            break
-    else:
-        commas += text.count(",", at)
-    return containers > CONTAINERS_MAX or commas > DOCUMENT_MAX
+def _check_length(characters: int) -> None:
+    if characters > VALUE_MAX:
+        raise InputError(
+            f"the document has more than {VALUE_MAX >> 20} million characters. {TABLE_ADVICE}"
+        )

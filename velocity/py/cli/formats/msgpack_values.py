@@ -8,8 +8,9 @@ from typing import Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.formats.conversion import object_of
-from velocity.py.cli.formats.limits import CONTAINERS_MAX, ENCODED_MAX, YEARS, too_large
+from velocity.py.cli.formats.limits import ENCODED_MAX, YEARS, too_large_for_one
 from velocity.py.cli.formats.notes import Notes
+from velocity.py.cli.formats.stored_size import LARGE, check_msgpack
 from velocity.py.cli.formats.streams import CHUNK, missing_library
 from velocity.py.cli.formats.tables import not_found
 
@@ -53,7 +54,6 @@ class _Objects:
         self._notes = notes
         self._scanner = self._msgpack.Unpacker(max_buffer_size=2 * ENCODED_MAX)
         self._data = bytearray()  # from the start of the current object
-        self._containers = 0  # in the current object
 
     def values(self, table: str | None) -> Iterator[Any]:
         while self._data or self._fill():
@@ -90,8 +90,10 @@ class _Objects:
 
     def _value(self) -> Any:
         """Return the next object, or the InputError for it."""
-        data, self._containers = self._scan(self._scanner.skip)[1], 0
+        data = self._scan(self._scanner.skip)[1]
         try:
+            if len(data) > LARGE:
+                check_msgpack(self._msgpack, data)
             return self._msgpack.unpackb(
                 data,
                 strict_map_key=False,
@@ -113,7 +115,7 @@ class _Objects:
                 break
             except self._msgpack.OutOfData:
                 if len(self._data) > ENCODED_MAX:
-                    raise CorruptInputError(str(too_large())) from None
+                    raise CorruptInputError(str(too_large_for_one())) from None
                 if not self._fill():
                     raise CorruptInputError(
                         "invalid msgpack: the file ends inside an object"
@@ -133,9 +135,6 @@ class _Objects:
         return bool(chunk)
 
     def _list(self, items: list[Any]) -> list[Any]:
-        self._containers += 1
-        if self._containers > CONTAINERS_MAX:
-            raise too_large()
         timestamp = self._msgpack.Timestamp
         if timestamp not in map(type, items):
             return items

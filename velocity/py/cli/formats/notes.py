@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 NOTES_MAX = 50
+QUOTED_MAX = 8  # texts in one note
+
+
+def quoted(texts: Sequence[str]) -> str:
+    """Quote the first texts that are not blank, for a note."""
+    shown = [repr(text[:60]) for each in texts if (text := each.strip())]
+    return ", ".join(shown[:QUOTED_MAX] + ["..."] * (len(shown) > QUOTED_MAX))
 
 
 class Notes:

@@ -11,7 +11,7 @@ ALL_COLUMNS = "*"  # in `types`, the columns that are not named
 _FORMATS_OF = {  # the options that only some formats use
     "encoding": ("csv", "tsv", "json", "yaml"),
     "table": ("xlsx", "sqlite", "json", "yaml", "msgpack"),
-    **dict.fromkeys(("separator", "quote", "decimal", "dates"), ("csv", "tsv")),
+    **dict.fromkeys(("separator", "quote", "escape", "decimal", "dates"), ("csv", "tsv")),
     **dict.fromkeys(("header", "header_row"), ("csv", "tsv", "xlsx")),
 }
 
@@ -24,6 +24,7 @@ class ReadOptions(NamedTuple):
     table: str | None = None
     separator: str | None = None
     quote: str | None = None  # "" if quotes are ordinary characters
+    escape: str | None = None
     header: list[str] | None = None
     header_row: int | None = None
     decimal: str | None = None

@@ -25,16 +25,20 @@ class Selection:
     def __init__(self, collection: Collection, filter: Mapping[str, Any], id_field: str) -> None:
         self.collection = collection
         self.id_field = id_field
-        self._found = collection.find(filter, sort=ID) if filter else None
+        self._filter = filter
         self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field
         self._general: dict[str, None] = {}
 
     def __len__(self) -> int:
-        return len(self.collection if self._found is None else self._found)
+        return self.collection.count(self._filter) if self._filter else len(self.collection)
 
     def documents(self) -> Iterator[Document]:
         """Yield the documents in id order."""
-        return self.collection.scan() if self._found is None else iter(self._found)
+        if not self._filter:
+            yield from self.collection.scan()
+            return
+        with self.collection.cursor(self._filter, sort=ID) as cursor:
+            yield from cursor
 
     def rows(self) -> Iterator[Row]:
         """Yield plain documents. The id field comes first unless the document has it."""

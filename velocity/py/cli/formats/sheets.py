@@ -10,18 +10,18 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.cells import shape_of
 from velocity.py.cli.formats.conversion import to_field_value
 from velocity.py.cli.formats.header import (
+    EMPTY_ROW,
     REPEATED_HEADER,
     SAMPLE_ROWS,
     Header,
     Occurrences,
     Row,
-    are_totals,
     filled,
     find_header,
     too_many_cells,
-    totals_columns,
 )
 from velocity.py.cli.formats.options import ReadOptions, null_advice, types_option
+from velocity.py.cli.formats.totals import Sum, are_totals, totals_columns
 from velocity.py.language.id_field import ID
 
 _TYPES = {"integer": "int", "long": "int", "boolean": "bool", "time": "datetime"} | {
@@ -35,13 +35,13 @@ def documents(
 ) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
     """Yield the documents of a sheet with their row numbers. `rows` has the values of the cells."""
     start = options.header_row or 0
-    used = (row for row in rows if row[0] >= start and any(_texts(row[1])))
+    used = (row for row in rows if row[0] >= start)
     first = list(islice(used, SAMPLE_ROWS))
     if first and first[0][1][0] == ID:  # an export
         options = options._replace(guess=False)
-    if options.guess:
-        first, used = [row for row in first if filled(row[1])], (r for r in used if filled(r[1]))
-    header = find_header([Row(at, _texts(cells)) for at, cells in first], options, "row", notes)
+    sample = [Row(at, _texts(cells)) for at, cells in first]
+    sample = [row for row in sample if (filled if options.guess else any)(row.cells)]
+    header = find_header(sample, options, "row", notes)
     columns = [_Column(name, options) for name in header.names]
     count, held = 0, None  # the last row is held back, since it may be a row of totals
     for number, cells in _body(chain(first, used), header, options, notes):
@@ -67,7 +67,7 @@ def _body(
     """Yield the rows below the header, each with one cell per column."""
     width, names = len(header.names), set(header.names)
     is_checked = options.guess and header.may_be_repeated()
-    repeated = Occurrences("row", REPEATED_HEADER)
+    repeated, empty = Occurrences("row", REPEATED_HEADER), Occurrences("row", EMPTY_ROW)
     for number, cells in rows:
         if number <= header.last_line:
             continue
@@ -77,11 +77,13 @@ def _body(
             may_repeat = is_checked and not names.isdisjoint(cells[:2])
             if may_repeat and header.is_repeated_by(_texts(cells)):
                 repeated.add(number)
+            elif options.guess and not filled(cells) and any(cells):  # only spaces
+                empty.add(number)
             else:
                 yield number, [*cells[:width], *[None] * (width - len(cells))]
         except InputError as error:
             yield number, error
-    notes += repeated.notes()
+    notes += repeated.notes() + empty.notes()
 
 
 def _is_totals(
@@ -92,7 +94,8 @@ def _is_totals(
     summed = totals_columns(_texts(cells), rows, [column.filled for column in columns])
     if summed is None:
         return False
-    return are_totals([(cells[at], columns[at].total) for at in summed], f"row {number}", notes)
+    pairs = [(cells[at], columns[at].total) for at in summed]
+    return are_totals(_texts(cells), pairs, f"row {number}", notes)
 
 
 def _document(
@@ -113,7 +116,7 @@ class _Column:
     """Sums a column, and notices text where another type was probably intended."""
 
     def __init__(self, name: str, options: ReadOptions) -> None:
-        self.filled, self.total = 0, 0.0
+        self.filled, self.total = 0, Sum()
         self._name, self._nulls = name, options.nulls
         self._is_checked = options.type_of(name) == "auto"
         self._texts = 0
@@ -123,7 +126,7 @@ class _Column:
     def add(self, number: int, cell: Any) -> None:
         if not isinstance(cell, str):
             self.filled += 1
-            self.total += cell if type(cell) in (int, float) and abs(cell) < 1e300 else 0
+            self.total.add(cell)
         elif (text := cell.strip()) and text not in self._nulls:
             self.filled += 1
             self._texts += 1

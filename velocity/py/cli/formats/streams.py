@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import io
 import json
+import re
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -22,6 +23,11 @@ CODE_FENCE_MAX = 1 << 26  # bytes of a file that begins with a code fence
 def missing_library(option: str, package: str, extra: str = "files") -> InputError:
     """Return the error for an optional library that is not installed."""
     return InputError(missing_extra(option, package, extra))
+
+
+def is_text(start: bytes) -> bool:
+    """Return whether the first bytes are lines of text, even if they begin like a magic number."""
+    return b"\n" in start and not re.search(rb"[\0-\x08\x0e-\x1f]", start)
 
 
 def chunks_of(file: io.BufferedIOBase) -> Iterator[bytes]:

@@ -21,6 +21,15 @@ PIECE = 1 << 18  # characters that are parsed at a time
 LONG_ROW = f"a row must have at most {ROW_MAX:,} characters"
 QUOTE_ADVICE = "If quotes are ordinary characters in this file, use --quote none"
 
+_NUL_AT_END = "the file ends with NUL bytes. It is an unfinished download, or not a text file"
+
+
+class _QuotedEmpty(str):
+    """An empty cell that is in quotes, as some programs write a string that is not null."""
+
+
+QUOTED_EMPTY = _QuotedEmpty()
+
 
 class Tokenizer:
     """Reads a text once.
@@ -70,11 +79,32 @@ class Tokenizer:
                 yield first, next(rows)
             except csv.Error as error:  # the next row begins on the next line
                 rest = f" (the row continues to line {self.line})" if self.line > first else ""
-                yield first, InputError(f"invalid CSV: {error}{rest}. {QUOTE_ADVICE}")
+                advice = self.escape_advice(dialect) or QUOTE_ADVICE
+                yield first, InputError(f"invalid CSV: {error}{rest}. {advice}")
             except CorruptInputError as error:
                 self._pending.clear()
                 self._pieces = iter(())
                 yield first, error
+
+    def escape_advice(self, dialect: Dialect) -> str:
+        """Return a sentence that suggests --escape if the last row has an escaped quote, if any."""
+        if dialect.escape or not dialect.quote or f"\\{dialect.quote}" not in "".join(self.lines):
+            return ""
+        return "If a backslash escapes quotes in this file, as Spark writes it, use --escape '\\'"
+
+    def with_quoted_empty(self, cells: list[str], dialect: Dialect) -> list[str]:
+        """Return the cells of the last row, with QUOTED_EMPTY where it applies.
+
+        The csv module does not tell them from other empty cells. Doubling each pair of quotes puts
+        a quote into them, and moves no cell's boundary.
+        """
+        text, pair = "".join(self.lines), 2 * dialect.quote
+        if not pair or "" not in cells or pair not in text:
+            return cells
+        with suppress(csv.Error):  # a cell has become too long
+            doubled = next(dialect.reader([text.replace(pair, 2 * pair)]))
+            return [cell or (other and QUOTED_EMPTY) for cell, other in zip(cells, doubled)]
+        return cells
 
     def all_rows(self, dialect: Dialect) -> Iterator[tuple[int, list[str] | InputError]]:
         """Like `rows`, up to the end of the readable text."""
@@ -144,6 +174,8 @@ def _pieces(text: Text) -> Iterator[str]:
             piece, complete, size = "".join(complete), [], 0
             yield piece
     broken = LONG_ROW if partial_size > ROW_MAX else text.broken
+    if not text.broken and "".join(partial[-2:]).endswith("\0"):
+        broken = _NUL_AT_END
     if piece := "".join(complete if broken else complete + partial):
         yield piece
     if broken:

@@ -10,6 +10,7 @@ _MAGIC = {
     b"\x89PNG": "a PNG image",
     b"%PDF": "a PDF. Export the data from its original source instead",
 }
+_TAR = (b"ustar\0", b"ustar  \0")
 _HTML = (b"<!doctype html", b"<html", b"<table")
 
 
@@ -21,6 +22,8 @@ def reject_unsupported(start: bytes, guessed: bool) -> None:
     for magic, what in _MAGIC.items():
         if start.startswith(magic):
             raise InputError(f"cannot import {what}")
+    if start.startswith(_TAR, 257):
+        raise InputError("tar archives are not supported. Extract the file first")
     if guessed and start.lstrip(b"\xef\xbb\xbf \t\r\n").lower().startswith(_HTML):
         raise InputError(
             "cannot import a web page (HTML). Download the data file again, or open the page in a "

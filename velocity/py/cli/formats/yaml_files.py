@@ -15,15 +15,17 @@ from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.json_text import is_out_of_float_range
 from velocity.py.cli.formats.conversion import is_rounded, object_of, to_field_value
 from velocity.py.cli.formats.extended_json import NANOSECONDS
-from velocity.py.cli.formats.limits import DEPTH_MAX, too_deep
+from velocity.py.cli.formats.limits import DEPTH_MAX, TABLE_ADVICE, too_deep
 from velocity.py.cli.formats.notes import Notes
 from velocity.py.cli.formats.streams import Text, missing_library
 from velocity.py.cli.formats.tables import not_found
 
 TEXT_MAX = 1 << 26  # characters per file, which is read into memory
 ALIASED_MAX = 10_000_000  # values that the aliases of a YAML document expand to
+VALUES_MAX = 1_000_000  # values or lines of a document. The parser is slow
 TAG = "tag:yaml.org,2002:"
 
+_VALUES_LARGE = 10_000  # after which the lines of a document are counted
 _CHARACTERS = 16  # of a string, which count as one value
 _COLLECTIONS = (None, "!", f"{TAG}map", f"{TAG}seq", f"{TAG}omap")
 _SCALARS = {f"{TAG}{name}" for name in ("null", "bool", "int", "float", "binary", "timestamp")}
@@ -78,11 +80,14 @@ class _Builder:
     def __init__(self, library: Any, text: str, notes: Notes) -> None:
         self._library = library
         self._yaml = library.YAML(typ="safe", pure=True)
+        self._text = text
         self._events = self._yaml.parse(text)
         self._notes = notes
         self._anchors: dict[str, tuple[Any, int, InputError | None]] = {}  # value, size, problem
         self._size = self._aliased = 0  # the values read so far, and those of them in aliases
         self._problem: InputError | None = None  # the first of the current document
+        self._start: Any = None  # the first event of the current document
+        self._values = 0  # in the current document
 
     def documents(self, table: str | None) -> Iterator[Any]:
         for start in self._events:
@@ -125,7 +130,7 @@ class _Builder:
             yield event
 
     def _document(self, event: Any) -> Any:
-        self._problem = None
+        self._problem, self._start, self._values = None, event, 0
         value = self._value(event, "", 0)
         if isinstance(value, str):
             return InputError(
@@ -140,6 +145,11 @@ class _Builder:
             return self._alias(event)
         if depth > DEPTH_MAX + 1:
             raise CorruptInputError(str(too_deep()))
+        self._values += 1
+        if self._values > VALUES_MAX or (self._values == _VALUES_LARGE and self._is_too_long()):
+            raise CorruptInputError(
+                f"a YAML document must have at most {VALUES_MAX:,} values and lines. {TABLE_ADVICE}"
+            )
         self._anchors.pop(event.anchor, None)
         size, earlier, self._problem = self._size, self._problem, None
         self._size += 1
@@ -157,6 +167,16 @@ class _Builder:
             self._anchors[event.anchor] = value, self._size - size, self._problem
         self._problem = earlier or self._problem
         return value
+
+    def _is_too_long(self) -> bool:
+        """Return whether the indentation shows that the current document has too many lines."""
+        start = self._start
+        if not isinstance(start, self._library.MappingStartEvent) or start.flow_style:
+            return False
+        at, column = start.start_mark.index, start.start_mark.column
+        outdented = rf"| {{0,{column - 1}}}[^ \n#]" if column else ""
+        end = re.compile(rf"\n(?:---|\.\.\.{outdented})").search(self._text, at)
+        return self._text.count("\n", at, end.start() if end else None) > VALUES_MAX
 
     def _alias(self, event: Any) -> Any:
         if event.anchor not in self._anchors:

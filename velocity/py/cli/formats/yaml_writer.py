@@ -11,7 +11,7 @@ from typing import IO, Any
 from velocity.py.cli.formats.conversion import datetimes_in
 from velocity.py.cli.formats.selection import Selection
 from velocity.py.cli.formats.streams import missing_library
-from velocity.py.cli.formats.yaml_files import TAG, TEXT_MAX
+from velocity.py.cli.formats.yaml_files import TAG, TEXT_MAX, VALUES_MAX
 
 # Any string that does not start with a letter, and the words for booleans and null.
 _QUOTED = re.compile(r"[\W\d]|_[\d_]*\Z|(?:y|n|yes|no|on|off|true|false|null)\Z", re.IGNORECASE)
@@ -27,6 +27,10 @@ def write(file: IO[bytes], selection: Selection) -> None:
         text = io.StringIO()
         yaml.dump([fields], text)
         data = text.getvalue()
+        if len(data) > VALUES_MAX and max(_count(fields), data.count("\n")) > VALUES_MAX:
+            selection.add_warning(
+                f"import rejects YAML documents of more than {VALUES_MAX:,} values or lines"
+            )
         file.write(data.encode())
         size += len(data)
     if not size:
@@ -36,6 +40,12 @@ def write(file: IO[bytes], selection: Selection) -> None:
             f"the file has more than the {TEXT_MAX >> 20} million characters of YAML that import "
             "reads"
         )
+
+
+def _count(value: Any) -> int:
+    """Return the number of values, including lists and objects."""
+    items = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return 1 + sum(map(_count, items))
 
 
 def _has_plain_offset(value: datetime) -> bool:

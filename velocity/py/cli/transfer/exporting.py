@@ -23,7 +23,7 @@ from velocity.py.cli.common.json_text import load_fields, to_plain
 from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.formats import FORMATS
 from velocity.py.cli.formats.compressions import compressed
-from velocity.py.cli.formats.extensions import format_of
+from velocity.py.cli.formats.extensions import extension_of, format_of
 from velocity.py.cli.formats.msgpack_values import msgpack
 from velocity.py.cli.formats.selection import Selection
 from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
@@ -83,6 +83,11 @@ def add_commands(commands: Any) -> None:
 def run(options: argparse.Namespace) -> int:
     format = options.format or format_of(options.output) or "json"
     filter = load_fields(options.filter, "the filter")
+    if not options.format and not format_of(options.output) and extension_of(options.output):
+        print_notice(
+            f"velocity export: the extension {extension_of(options.output)!r} is not that of a "
+            "supported format, so the file is JSON Lines. Use --format to select another"
+        )
     with open_database(options, read_only=True) as opened, with_complete_log(opened) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         id_field = options.id_field or ID

@@ -87,6 +87,12 @@ def _add_layout(parser: Parser) -> None:
         metavar="CHAR",
         help="character that encloses cells, or 'none' (\" by default)",
     )
+    add(
+        "--escape",
+        type=_quote,
+        metavar="CHAR",
+        help="character that precedes a quote within a quoted cell (a second quote by default)",
+    )
     add("--header", type=_names, metavar="A,B", help="column names, for a file without a header")
     add(
         "--header-row",
@@ -110,6 +116,7 @@ def read_options(options: argparse.Namespace) -> ReadOptions:
         table=options.table,
         separator=options.separator,
         quote=options.quote,
+        escape=options.escape,
         header=options.header,
         header_row=options.header_row,
         decimal=options.decimal,
