@@ -87,7 +87,7 @@ class Tokenizer:
                 yield first, error
 
     def escape_advice(self, dialect: Dialect) -> str:
-        """Return a sentence that suggests --escape if the last row has an escaped quote, if any."""
+        """Return a sentence that suggests --escape if the last row may need it, else ""."""
         if dialect.escape or not dialect.quote or f"\\{dialect.quote}" not in "".join(self.lines):
             return ""
         return "If a backslash escapes quotes in this file, as Spark writes it, use --escape '\\'"
