@@ -12,7 +12,7 @@ from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import human_duration, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_json
-from velocity.py.cli.common.table import one_line
+from velocity.py.cli.common.table import on_terminal, one_line
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.runtime.aliases import without_aliases
 
@@ -72,7 +72,7 @@ def run_stats(options: argparse.Namespace) -> int:
     if options.json:
         print(json.dumps(counters, default=str))
         return 0
-    if attachment.follows and not unavailable:
+    if attachment.follows and not unavailable and on_terminal():
         print_notice("no process has the database open, so it uses no memory and has no activity")
     rows = {
         one_line(name): UNAVAILABLE if value is None else _with_unit(name, value)
