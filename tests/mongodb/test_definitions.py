@@ -166,7 +166,7 @@ def test_another_clients_old_handle_cannot_write_after_a_rename(db, other):
     for write in WRITES.values():
         with pytest.raises(NotFoundError):
             write(old(), 2)
-    assert [each.to_dict() for each in db["d"].values()] == [{"n": 1}] and len(other["c"]) == 0
+    assert [each.to_dict() for each in db["d"].values()] == [{"n": 1}] and len(db["c"]) == 0
 
 
 def test_an_old_handle_is_free_of_a_removed_schema_and_index(db, other):
