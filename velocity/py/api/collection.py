@@ -578,7 +578,7 @@ class Collection(MutableMapping[str, Any]):
 
     def values(self) -> ValuesView[Document]:
         """Return a view of the documents, in id order."""
-        return _Values(self)
+        return ScannedValues(self)
 
     def items(self) -> ItemsView[str, Document]:
         """Return a view of the `(id, document)` pairs, in id order."""
@@ -1529,14 +1529,15 @@ class Collection(MutableMapping[str, Any]):
         return count
 
 
-class _Values(ValuesView[Document]):
-    """The documents, as a scan yields them."""
+class ScannedValues(ValuesView[T]):
+    """The values of a plain or typed collection, as its `scan` yields them."""
 
     __slots__ = ()
-    _mapping: Collection
+    _mapping: Any
 
-    def __iter__(self) -> Iterator[Document]:
-        return self._mapping.scan()
+    def __iter__(self) -> Iterator[T]:
+        values: Iterator[T] = self._mapping.scan()
+        return values
 
 
 class _Items(ItemsView[str, Document]):

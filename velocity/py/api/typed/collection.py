@@ -23,7 +23,15 @@ from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.usage import forwarder
-from velocity.py.api.collection import REQUIRED, Collection, Filter, Level, Objects, SearchFields
+from velocity.py.api.collection import (
+    REQUIRED,
+    Collection,
+    Filter,
+    Level,
+    Objects,
+    ScannedValues,
+    SearchFields,
+)
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed.claims import Claim, Upsert, run_as, take
@@ -267,7 +275,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def values(self) -> ValuesView[T]:
         """Return a view of the instances, in id order."""
-        return _Values(self)
+        return ScannedValues(self)
 
     def items(self) -> ItemsView[str, T]:
         """Return a view of the `(id, instance)` pairs, in id order."""
@@ -584,16 +592,6 @@ def _distinct(place: Place, are_integer_ids: bool, stored: list[Any]) -> list[An
                 values, key=lambda each: (True, each) if type(each) is kind else (False,)
             )
     return values
-
-
-class _Values(ValuesView[T]):
-    """The instances, as a scan yields them."""
-
-    __slots__ = ()
-    _mapping: TypedCollection[T]
-
-    def __iter__(self) -> Iterator[T]:
-        return self._mapping.scan()
 
 
 class _Items(ItemsView[str, T]):
