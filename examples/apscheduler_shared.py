@@ -1,7 +1,7 @@
 """Three processes share one APScheduler job store, as web workers would. Each job runs once.
 
 Run: python examples/apscheduler_shared.py
-It requires velocitydb[apscheduler], and creates the directory scheduler-data.
+It requires pip install ".[apscheduler]", and creates the directory scheduler-data.
 """
 
 import multiprocessing

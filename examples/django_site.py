@@ -1,6 +1,6 @@
 """A Django project in one file, with its tasks and its cache in VelocityDB.
 
-    pip install "velocitydb[django]"
+    pip install ".[django]"
     python examples/django_site.py
 
 It enqueues three tasks, runs them in a worker process, and prints their results. With arguments it

@@ -1,7 +1,7 @@
 """Huey without a server: a task, a delayed task and a chord, run by a consumer process.
 
 Run: python examples/huey_tasks.py
-It requires velocitydb[huey], and creates the directory huey-data.
+It requires pip install ".[huey]", and creates the directory huey-data.
 """
 
 import subprocess

@@ -2,9 +2,11 @@
 
 from importlib.util import find_spec
 
+from velocity.py.runtime.extras import missing_extra
+
 if find_spec("apscheduler") is None:
     raise ImportError(
-        "velocity.apscheduler requires APScheduler. Install velocitydb[apscheduler]",
+        missing_extra("velocity.apscheduler", "APScheduler", "apscheduler"),
         name="apscheduler",
     )
 

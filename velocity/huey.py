@@ -2,8 +2,10 @@
 
 from importlib.util import find_spec
 
+from velocity.py.runtime.extras import missing_extra
+
 if find_spec("huey") is None:
-    raise ImportError("velocity.huey requires Huey. Install velocitydb[huey]", name="huey")
+    raise ImportError(missing_extra("velocity.huey", "Huey", "huey"), name="huey")
 
 from velocity.py.integrations.huey.api import VelocityHuey
 from velocity.py.integrations.huey.storage import VelocityStorage

@@ -12,5 +12,5 @@ import pytest
 def test_the_error_names_the_extra(monkeypatch, name):
     monkeypatch.setitem(sys.modules, name, None)
     monkeypatch.delitem(sys.modules, f"velocity.{name}", raising=False)
-    with pytest.raises(ImportError, match=rf"velocitydb\[{name}\]"):
+    with pytest.raises(ImportError, match=rf'pip install "\.\[{name}\]"'):
         importlib.import_module(f"velocity.{name}")

@@ -187,5 +187,5 @@ def test_without_celery_the_error_names_the_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "celery", None)
     monkeypatch.delitem(sys.modules, "velocity.celery")
     monkeypatch.delitem(sys.modules, "velocity.py.integrations.celery")
-    with pytest.raises(ImportError, match=r"velocitydb\[celery\]"):
+    with pytest.raises(ImportError, match=r'pip install "\.\[celery\]"'):
         importlib.import_module("velocity.celery")

@@ -320,4 +320,4 @@ def test_a_missing_framework_is_reported_with_the_extra(missing):
     hidden = f"sys.modules.update(dict.fromkeys([{missing!r}, 'django.tasks']))"
     command = [sys.executable, "-c", f"import sys; {hidden}; from velocity.django import *"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=DEADLINE)
-    assert "ImportError" in done.stderr and "Install velocitydb[django]" in done.stderr
+    assert "ImportError" in done.stderr and 'pip install ".[django]"' in done.stderr

@@ -3,8 +3,10 @@
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
+from velocity.py.runtime.extras import missing_extra
+
 if find_spec("django") is None:
-    raise ImportError("velocity.django requires Django. Install velocitydb[django]", name="django")
+    raise ImportError(missing_extra("velocity.django", "Django", "django"), name="django")
 
 from velocity.py.integrations.django.cache import Cache
 from velocity.py.integrations.django.errors import WorkerLostError

@@ -1,12 +1,11 @@
 """The Celery integration. Its public module is `velocity.celery`."""
 
+from velocity.py.runtime.extras import missing_extra
+
 try:
     import celery  # noqa: F401
 except ImportError as error:
-    raise ImportError(
-        "velocity.celery requires celery, which is part of the extra velocitydb[celery]. "
-        'Run pip install ".[celery]" in a clone of VelocityDB'
-    ) from error
+    raise ImportError(missing_extra("velocity.celery", "Celery", "celery")) from error
 
 from kombu.transport import TRANSPORT_ALIASES
 

@@ -9,6 +9,8 @@ from typing import Any
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 
+from velocity.py.runtime.extras import missing_extra
+
 
 def _package() -> str:
     """With Django 6 both can be installed. A project that uses the backport has it as an app."""
@@ -20,7 +22,7 @@ def _package() -> str:
         return "django.tasks"
     if not find_spec("django_tasks"):
         raise ImportError(
-            "the tasks backend requires Django 6 or django-tasks. Install velocitydb[django]",
+            missing_extra("the tasks backend", "Django 6 or django-tasks", "django"),
             name="django_tasks",
         )
     return "django_tasks"
