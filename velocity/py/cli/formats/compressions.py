@@ -73,6 +73,10 @@ def _content(file: io.BufferedReader, ending: str) -> Iterator[bytes]:
         yield chunk
 
 
+def has_compression_extension(path: str) -> bool:
+    return _ending(path) in ENDINGS
+
+
 def _ending(path: str) -> str:
     return path.lower().rpartition(".")[2]
 

@@ -39,9 +39,9 @@ def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
     book = openpyxl.Workbook(write_only=True)
     book.properties.lastModifiedBy = AUTHOR
     try:
-        for selection in selections:
+        for selection, title in zip(selections, titles(selections)):
             with selection.table() as table:
-                sheet = book.create_sheet(_title(selection.collection.name, book.sheetnames))
+                sheet = book.create_sheet(title)
                 if sheet.title != selection.collection.name:
                     selection.add_warning(
                         f"the sheet is named {sheet.title!r}, because Excel limits the length and "
@@ -70,6 +70,14 @@ def _copy(saved: IO[bytes], file: IO[bytes]) -> None:
                 stored.file_size = part.file_size
                 with source.open(part) as old, target.open(stored, "w") as new:
                     shutil.copyfileobj(old, new)
+
+
+def titles(selections: Sequence[Selection]) -> list[str]:
+    """Return the name of each selection's sheet."""
+    taken: list[str] = []
+    for selection in selections:
+        taken.append(_title(selection.collection.name, taken))
+    return taken
 
 
 def _title(name: str, taken: list[str]) -> str:

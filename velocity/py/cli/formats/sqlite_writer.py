@@ -1,15 +1,13 @@
-"""Writes SQLite databases."""
+"""Writes collections as SQLite tables."""
 
 from __future__ import annotations
 
 import math
-import shutil
 import sqlite3
-import tempfile
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from datetime import datetime
-from typing import IO, Any
+from typing import Any
 
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.cells import text_of
@@ -17,18 +15,18 @@ from velocity.py.cli.formats.selection import Selection, Table
 from velocity.py.cli.formats.sqlite import BOOLEAN, DATETIME, JSON, quoted
 
 
-def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
-    """Write a table for each selection."""
-    with tempfile.NamedTemporaryFile() as temporary:
-        with closing(sqlite3.connect(temporary.name)) as connection:
-            for selection in selections:
-                try:
-                    with selection.table() as table, connection:
-                        _create(connection, selection, table)
-                except (sqlite3.Error, sqlite3.Warning, ValueError) as error:  # as for a NUL
-                    name = selection.collection.name
-                    raise InputError(f"SQLite cannot store collection {name!r}: {error}") from None
-        shutil.copyfileobj(temporary, file)
+@contextmanager
+def staged(selections: Sequence[Selection]) -> Iterator[sqlite3.Connection]:
+    """Provide a temporary database with a table for each selection."""
+    with closing(sqlite3.connect("")) as connection:  # on disk, and removed even after a kill
+        for selection in selections:
+            try:
+                with selection.table() as table, connection:
+                    _create(connection, selection, table)
+            except (sqlite3.Error, sqlite3.Warning, ValueError) as error:  # as for a NUL
+                name = selection.collection.name
+                raise InputError(f"SQLite cannot store collection {name!r}: {error}") from None
+        yield connection
 
 
 def _create(connection: sqlite3.Connection, selection: Selection, table: Table) -> None:

@@ -79,11 +79,13 @@ class Workbook:
             raise InputError("the file is not an Excel workbook in the format .xlsx")
         related = self._relationships(main)
         self.sheets: dict[str, str] = {}  # the part of each sheet that has cells, unlike a chart
+        self.titles: list[str] = []  # of all sheets
         self.starts_in_1904 = False
         for name, _, attributes, _ in self._elements(main):
             if name == "sheet":
                 ids = [value for key, value in attributes.items() if key.endswith(" id")]
                 kind, part = related[ids[0]]
+                self.titles.append(attributes["name"])
                 if kind == "worksheet":
                     self.sheets[_unescaped(attributes["name"])] = part
             elif name == "workbookPr":

@@ -11,7 +11,6 @@ from velocity.py.cli.formats import (
     columnar_writer,
     csv_writer,
     excel_writer,
-    sqlite_writer,
     yaml_writer,
 )
 from velocity.py.cli.formats.extended_json import WRAPPER_NAMES
@@ -22,7 +21,7 @@ SINGLE_COLLECTION = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # one co
 
 
 def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None:
-    """Write a file. Each selection records the values that the format cannot hold."""
+    """Write any format but SQLite. Each selection records the values that it cannot hold."""
     if format in ("json", "msgpack"):
         _objects(file, selections, format)
     elif format in ("csv", "tsv"):
@@ -33,8 +32,6 @@ def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None
         yaml_writer.write(file, selections[0])
     elif format == "xlsx":
         excel_writer.write(file, selections)
-    elif format == "sqlite":
-        sqlite_writer.write(file, selections)
     else:
         columnar_writer.write(file, selections[0], format)
 

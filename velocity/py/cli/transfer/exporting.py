@@ -8,29 +8,24 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
-import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from typing import IO, Any
+from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.console import Progress, open_stream, print_notice
+from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import load_fields, to_plain
 from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.formats import FORMATS
-from velocity.py.cli.formats.compressions import compressed
 from velocity.py.cli.formats.extensions import extension_of, format_of
 from velocity.py.cli.formats.msgpack_values import msgpack
 from velocity.py.cli.formats.selection import Selection
 from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
+from velocity.py.cli.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.cluster.offline import with_complete_log
 from velocity.py.language.id_field import ID
-from velocity.py.runtime.files import retry_interrupted, sync_file
 
 
 def add_commands(commands: Any) -> None:
@@ -46,7 +41,8 @@ def add_commands(commands: Any) -> None:
         ],
         "JSON and msgpack files contain export records, which 'velocity import' reads without "
         "further options. Other formats contain plain documents. A warning names the fields whose "
-        "values the format cannot hold.",
+        "values the format cannot hold. In an existing SQLite database, only the exported tables "
+        "are replaced.",
     )
     add_database(parser)
     parser.add_argument("collection", nargs="*", help="collections to export (all by default)")
@@ -92,6 +88,7 @@ def run(options: argparse.Namespace) -> int:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         id_field = options.id_field or ID
         selections = [Selection(collection_of(db, name), filter, id_field) for name in names]
+        check_replaceable(options.output, format, selections)
         if options.id_field is None and format in ("json", "msgpack"):
             _export(selections, options, format == "msgpack")
             return 0
@@ -100,8 +97,12 @@ def run(options: argparse.Namespace) -> int:
         if format in SINGLE_COLLECTION and len(selections) != 1:
             listed = ", ".join(names) or "none"
             raise InputError(f"format {format} requires exactly one collection, got {listed}")
-        with _output(options.output) as output, compressed(output, options.output) as file:
-            write(file, format, selections)
+        if format == "sqlite":
+            for warning in write_sqlite(options.output, selections):
+                print_notice(f"velocity export: {warning}")
+        else:
+            with replacing(options.output) as file:
+                write(file, format, selections)
     for name, selection in zip(names, selections):
         where = f"collection {name!r}: " if len(names) > 1 else ""
         for warning in selection.warnings():
@@ -113,7 +114,7 @@ def _export(selections: list[Selection], options: argparse.Namespace, binary: bo
     pack = msgpack().packb if binary else _line
     progress = Progress("export", sum(map(len, selections)))
     count = 0
-    with _output(options.output) as output, compressed(output, options.output) as file:
+    with replacing(options.output) as file:
         for selection in selections if options.schemas else ():
             file.write(pack(schema_line(selection.collection, binary)))
         for selection in selections:
@@ -135,29 +136,3 @@ def _to_line(collection: str, document: Document, binary: bool) -> dict[str, Any
 def _line(document: dict[str, Any]) -> bytes:
     text = json.dumps(document, ensure_ascii=False, allow_nan=False)
     return text.encode() + b"\n"
-
-
-@contextmanager
-def _output(path: str) -> Iterator[IO[bytes]]:
-    """Open the output. A regular file is replaced atomically, and only if the export succeeds.
-
-    Standard output, pipes and devices are written directly.
-    """
-    if path == "-" or (os.path.exists(path) and not os.path.isfile(path)):
-        with open_stream(path, "wb") as file:
-            yield file
-        return
-    target = os.path.realpath(path)  # preserve a symbolic link
-    temporary = f"{target}.{os.getpid()}.tmp"
-    try:
-        with open_stream(temporary, "xb", named=path) as file:
-            yield file
-            file.flush()
-            sync_file(file.fileno(), path)
-        if os.path.exists(target):
-            retry_interrupted(shutil.copymode, target, temporary)
-        retry_interrupted(os.replace, temporary, target)
-    except BaseException:
-        with suppress(OSError):
-            os.unlink(temporary)
-        raise
