@@ -118,8 +118,9 @@ def test_a_rejected_certificate_fails_without_retries(authority, tmp_path, mista
 
 
 WITHOUT_CRYPTOGRAPHY = """
-import sys
+import os, sys
 sys.modules["cryptography"] = None
+os.environ["PATH"] = ""
 import velocity
 from velocity.py.cli import main
 tls = velocity.TLSConfig("ca.pem", "server.pem", "server.key")
@@ -130,7 +131,7 @@ sys.exit(main(["cluster", "init-certs", ".", "more"]))
 """
 
 
-def test_only_init_certs_requires_cryptography(authority):
+def test_only_init_certs_requires_cryptography_or_openssl(authority):
     authority.sign("server", days=2)
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT_CRYPTOGRAPHY],

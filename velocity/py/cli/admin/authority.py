@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from cryptography import x509
@@ -13,9 +13,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
-VALIDITY = timedelta(days=3650)
-CLOCK_SKEW = timedelta(hours=1)  # a new certificate is valid on a machine that is this far behind
-CA_NAME = "VelocityDB cluster"
+from velocity.py.cli.admin.certificate_profile import CA_NAME, CLOCK_SKEW, VALIDITY
+
+if not hasattr(x509.Certificate, "not_valid_after_utc"):
+    raise ImportError("cryptography must be version 42 or newer")
 
 _PEM = serialization.Encoding.PEM
 _USES = (

@@ -5,12 +5,14 @@ from __future__ import annotations
 import ipaddress
 import os
 import re
+import shutil
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
 
+from velocity.py.cli.admin import openssl_authority
 from velocity.py.cli.common.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.files import sync_directory, sync_file
@@ -78,10 +80,14 @@ def checked_host(host: str) -> str:
 
 
 def _signing() -> ModuleType:
+    """Return the module that signs: with cryptography if possible, else with openssl."""
     try:
         from velocity.py.cli.admin import authority
     except ImportError:
-        raise InputError(missing_extra("init-certs", "cryptography", "tls")) from None
+        if shutil.which("openssl"):
+            return openssl_authority
+        required = "the openssl program or cryptography"
+        raise InputError(missing_extra("init-certs", required, "tls")) from None
     return authority
 
 

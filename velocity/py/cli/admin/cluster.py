@@ -156,7 +156,7 @@ def _add_certificate_actions(actions: Any) -> None:
         run_certificates,
         "create TLS certificates for nodes and clients",
         ["cluster init-certs certs n1=10.0.0.1 n2=10.0.0.2,db2.example.com admin"],
-        "Creates a CA too, unless the directory has one. Requires the tls extra.",
+        "Creates a CA too, unless the directory has one. Requires openssl or the tls extra.",
     )
     parser.add_argument("directory", help="directory for ca.pem, NAME.pem and their keys")
     parser.add_argument(
