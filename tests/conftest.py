@@ -10,6 +10,7 @@ import pkgutil
 import re
 import shutil
 import sys
+import tempfile
 from collections import defaultdict
 from itertools import product
 from pathlib import Path
@@ -250,6 +251,20 @@ def _skip_unless_needs_are_met(request):
         backend = request.getfixturevalue("backend")
         if need in backend.lacks:
             pytest.skip(f"{backend.name} lacks {need}: {NEEDS[need]}")
+
+
+@pytest.fixture
+def tmp_path(tmp_path, request):
+    """For a test marked `other_user`, a directory that root can still enter as another user.
+
+    It is in /tmp, because pytest's directories are private, as $TMPDIR and the test root may be.
+    """
+    if os.getuid() != 0 or not request.node.get_closest_marker("other_user"):
+        yield tmp_path
+        return
+    with tempfile.TemporaryDirectory(prefix="velocity-", dir="/tmp") as directory:
+        os.chmod(directory, 0o755)
+        yield Path(directory).resolve()
 
 
 @pytest.fixture(params=MODES)

@@ -84,7 +84,7 @@ def open_sides(
     )
     workers: dict[str, Any] = {name: ThreadWorkers(side) for name, side in sides.items()}
     if VERSION:
-        where = opened.enter_context(server.running(folder / "postgres"))
+        where = opened.enter_context(server.running(folder))
         postgres.make_tables(where)
         sides[POSTGRES] = postgres.Postgres(where)
         opened.callback(sides[POSTGRES].close)

@@ -38,15 +38,18 @@ def version() -> str:
 
 
 @contextmanager
-def running(directory: Path, *overrides: str) -> Iterator[str]:
-    """Run a server in a new *directory*, and yield its connection string.
+def running(parent: Path, *overrides: str) -> Iterator[str]:
+    """Run a server with its data on the file system of *parent*, and yield its connection string.
 
     Each override has the form NAME=VALUE.
     """
     bin = programs()
-    directory.mkdir()
     # A separate directory, because a socket path is limited to 107 bytes.
-    with tempfile.TemporaryDirectory() as sockets:
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as sockets,
+        tempfile.TemporaryDirectory(prefix="postgres-", dir=_reachable(parent)) as folder,
+    ):
+        directory = Path(folder)
         user = _owner(directory, sockets)
         settings = {"stdout": subprocess.DEVNULL, "check": True, **user}
         data = directory / "data"
@@ -66,6 +69,19 @@ def running(directory: Path, *overrides: str) -> Iterator[str]:
             )
 
 
+def _reachable(directory: Path) -> Path:
+    """Return the directory, or its nearest ancestor that the server's account can enter."""
+    directory = directory.resolve()
+    closed = [each for each in (directory, *directory.parents) if not each.stat().st_mode & 0o001]
+    if os.geteuid() != 0 or not closed:
+        return directory
+    if closed[-1].parent.stat().st_dev != directory.stat().st_dev:
+        raise PermissionError(
+            f"PostgreSQL's account cannot enter {closed[-1]}. Use another directory"
+        )
+    return closed[-1].parent
+
+
 def _owner(*directories: str | Path) -> dict[str, object]:
     """As root, hand the directories to another account and return its subprocess options.
 
@@ -79,8 +95,4 @@ def _owner(*directories: str | Path) -> dict[str, object]:
         account = pwd.getpwnam("nobody")
     for directory in directories:
         os.chown(directory, account.pw_uid, account.pw_gid)
-        parent = Path(directory).parent
-        while parent != parent.parent:  # the account must be able to traverse every ancestor
-            parent.chmod(parent.stat().st_mode | 0o011)
-            parent = parent.parent
     return {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": [], "cwd": "/"}

@@ -17,14 +17,14 @@ ROOT_COMMANDS = {
     "import": ["import", "lines", "-c", "logs", "--auto-id"],
 }
 
-pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="needs root to switch users")
+pytestmark = [
+    pytest.mark.other_user,
+    pytest.mark.skipif(os.getuid() != 0, reason="needs root to switch users"),
+]
 
 
 @pytest.fixture
 def directory(tmp_path, monkeypatch):
-    for place in [tmp_path, *tmp_path.parents]:  # only root can enter pytest's directories
-        if "pytest" in str(place):
-            place.chmod(0o755)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "lines").write_text('{"n": 1}\n')
     (tmp_path / "data").mkdir()

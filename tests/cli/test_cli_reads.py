@@ -39,11 +39,9 @@ def test_no_file_is_written(name, directory, tmp_path, monkeypatch, capsys):
     assert state(directory) == before
 
 
+@pytest.mark.other_user
 def test_unreadable_directory_reports_permission_denied(directory, capsys):
     directory.chmod(0)
-    for place in directory.parents:
-        if place != place.parent and place.stat().st_uid == os.getuid():
-            place.chmod(place.stat().st_mode | 0o055)
 
     def attempt():
         if os.getuid() == 0:

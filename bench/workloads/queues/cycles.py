@@ -41,7 +41,7 @@ def open_stores(folder: Path, stack: ExitStack) -> dict[str, dict[str, Store]]:
         import psycopg
 
         for comparison, setting in (NO_FSYNC, "fsync=off"), (FSYNC, "fsync=on"):
-            where = stack.enter_context(server.running(folder / setting, setting))
+            where = stack.enter_context(server.running(folder, setting))
             connection = stack.enter_context(psycopg.connect(where, autocommit=True))
             stores[comparison][f"PostgreSQL `{setting}`"] = PostgresQueue(connection)
     return stores

@@ -55,7 +55,7 @@ def maintenance():
             raise
         pytest.skip(f"{error}. Use tools/with-postgres.sh")
     # Not in tmp_path, which pytest keeps closed to the server's account.
-    with tempfile.TemporaryDirectory() as folder, server.running(Path(folder) / "server") as where:
+    with tempfile.TemporaryDirectory() as folder, server.running(Path(folder)) as where:
         database = Database(conninfo_to_dict(where)["host"], "template1")
         with database.connect() as connection, connection.transaction():
             for statement in schema.statements("prod_"):

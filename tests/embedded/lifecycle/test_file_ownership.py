@@ -33,14 +33,12 @@ def fill_closed_to_others(path, mode):
 
 @root
 @pytest.mark.parametrize("mode", [0o700, 0o750, 0o2775])
+@pytest.mark.other_user
 def test_the_owner_is_not_locked_out_by_root(durable, mode):
     path = durable.path
     path.mkdir()
     os.chown(path, NOBODY, NOBODY)
     path.chmod(mode)
-    for parent in path.parents:  # only root can enter pytest's directories
-        if "pytest" in str(parent):
-            parent.chmod(0o755)
     fill_closed_to_others(path, durable.mode)
     for file in path.iterdir():
         assert (file.stat().st_uid, file.stat().st_gid) == (NOBODY, NOBODY), file

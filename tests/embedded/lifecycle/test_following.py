@@ -279,10 +279,8 @@ def test_reader_modifies_no_file(owner, tmp_path):
     owner.stop(signal.SIGCONT)
 
 
+@pytest.mark.other_user
 def test_reader_needs_no_write_permission(owner, tmp_path):
-    for place in (tmp_path / "data").parents:
-        if place != place.parent and place.stat().st_uid == os.getuid():
-            place.chmod(place.stat().st_mode | 0o055)
 
     def read():
         if os.getuid() == 0:

@@ -93,6 +93,7 @@ def test_data_dir_below_a_file(tmp_path, durable_mode):
         velocity.open(tmp_path / "file" / "data", storage_mode=durable_mode)
 
 
+@pytest.mark.other_user
 def test_data_dir_without_permission(tmp_path, durable_mode):
     locked = tmp_path / "locked"
     locked.mkdir()
@@ -107,15 +108,14 @@ def test_data_dir_without_permission(tmp_path, durable_mode):
             assert "locked" in str(error)
             raise
 
-    make_reachable(tmp_path)
     assert run_in_fork(attempt) == "StorageError"
 
 
+@pytest.mark.other_user
 def test_verify_without_permission(persistent):
     persistent.open().create_collection("users")
     persistent.close()
     (persistent.path / "MANIFEST").chmod(0)
-    make_reachable(persistent.path)
 
     def attempt():
         become_nobody()
@@ -137,12 +137,6 @@ def become_nobody():
         os.setuid(65534)
 
 
-def make_reachable(path):
-    for place in (path, *path.parents):
-        if place != place.parent and place.stat().st_uid == os.getuid():
-            place.chmod(place.stat().st_mode | 0o055)
-
-
 def test_unrelated_directory_is_rejected_and_left_unchanged(tmp_path, durable_mode):
     (tmp_path / "d").mkdir()
     (tmp_path / "d" / "thesis.txt").write_text("precious")
@@ -151,9 +145,9 @@ def test_unrelated_directory_is_rejected_and_left_unchanged(tmp_path, durable_mo
     assert [path.name for path in (tmp_path / "d").iterdir()] == ["thesis.txt"]
 
 
+@pytest.mark.other_user
 def test_unlistable_directory_reports_permission_denied(tmp_path, durable_mode):
     (tmp_path / "d").mkdir(mode=0o300)
-    make_reachable(tmp_path)
 
     def attempt():
         become_nobody()

@@ -60,15 +60,13 @@ def test_reads_everything_and_modifies_no_file(durable, killed, tmp_path, small_
     assert state(directory) == before
 
 
+@pytest.mark.other_user
 def test_needs_no_write_permission(persistent):
     expected = fill(persistent.open())
     persistent.close()
     for path in persistent.path.iterdir():
         path.chmod(0o444)
     persistent.path.chmod(0o555)
-    for place in persistent.path.parents:
-        if place != place.parent and place.stat().st_uid == os.getuid():
-            place.chmod(place.stat().st_mode | 0o055)
 
     def read():
         if os.getuid() == 0:
