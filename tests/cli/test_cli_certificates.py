@@ -80,15 +80,18 @@ def test_certificates_pass_strict_verification_and_need_no_program(tmp_path, mon
     assert certificate["subjectAltName"] == (("IP Address", HOST), ("DNS", "db1.example"))
 
 
-def test_renewal_keeps_the_key_and_the_hosts(each_tool, tmp_path):
+@pytest.mark.parametrize("tool", TOOLS)
+def test_renewal_keeps_the_key_and_the_hosts(tool, tmp_path):
     tls = Authority(tmp_path, "n2").sign("n1", days=-1, dns_names=["db1.example", "$HOME#'x"])
     before, end = contents(tmp_path), certificate_end(tls.cert)
-    assert init_certs(tmp_path, "--renew", "n1") == 0
+    with signing_with(tool):
+        assert init_certs(tmp_path, "--renew", "n1") == 0
     assert [name for name, now in contents(tmp_path).items() if now != before[name]] == ["n1.pem"]
     assert certificate_end(tls.cert) > end
     hosts = strictly_verified(tmp_path, "n1")["subjectAltName"]
     assert hosts[1:] == (("DNS", "db1.example"), ("DNS", "$HOME#'x"))
-    assert init_certs(tmp_path, "--renew", f"n1={HOST}") == 0
+    with signing_with(tool):
+        assert init_certs(tmp_path, "--renew", f"n1={HOST}") == 0
     assert strictly_verified(tmp_path, "n1")["subjectAltName"] == (("IP Address", HOST),)
 
 
