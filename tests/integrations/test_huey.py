@@ -12,7 +12,7 @@ import pytest
 pytest.importorskip("huey")
 
 from huey import Huey, chord, crontab, signals
-from huey.exceptions import HueyException, ResultTimeout, TaskLockedException
+from huey.exceptions import HueyException, ResultTimeout, TaskException, TaskLockedException
 
 import velocity
 from support.queues import HOUR, counted
@@ -149,6 +149,96 @@ def test_a_task_that_completes_its_own_job_keeps_its_successor(huey):
 
     huey.enqueue(first.s().then(huey.task()(echo)))
     assert (work(huey), work(huey), counted(huey.storage.queue)) == (1, 1, {})
+
+
+def deposit_task(huey, during=echo, after=echo, **options):
+    """Enqueue a task whose transaction does not retry. Return its result and the accounts."""
+    db = huey.storage.db
+    accounts = db.create_collection("accounts")
+    accounts.put("ada", {"credit": 0})
+
+    @huey.task(context=True, **options)
+    def deposit(task):
+        with db.transaction() as tx:
+            tx.update("accounts", "ada", {"$inc": {"credit": 1}})
+            tx.done(task.receipt)
+            during()
+        after()
+        return "deposited"
+
+    return deposit(), accounts
+
+
+def raising(*errors):
+    """Return a function that raises each of the errors once."""
+    left = list(errors)
+
+    def call():
+        if left:
+            raise left.pop(0)
+
+    return call
+
+
+def test_a_task_whose_commit_conflicts_runs_again(huey):
+    def interfere():
+        if accounts["ada"]["credit"] < 70:  # more often than max_attempts
+            accounts.update("ada", {"$inc": {"credit": 10}})
+
+    result, accounts = deposit_task(huey, interfere)
+    work(huey)
+    assert (result(), accounts["ada"]["credit"]) == ("deposited", 71)
+
+
+def test_a_task_that_always_conflicts_becomes_a_dead_job(new_huey):
+    huey = new_huey(max_attempts=1)
+    _, accounts = deposit_task(huey, lambda: accounts.update("ada", {"$inc": {"runs": 1}}))
+    work(huey)
+    assert accounts["ada"].fields == {"credit": 0, "runs": 20}
+    assert "ConflictError" in huey.storage.queue.jobs.find_one({"state": "dead"})["error"]
+
+
+@pytest.mark.parametrize(
+    "error",
+    [velocity.UnavailableError("no reply", outcome="unknown"), velocity.MemoryLimitError("full")],
+)
+def test_a_task_that_the_database_could_not_commit_is_delivered_again(huey, error):
+    result, accounts = deposit_task(huey, raising(error))
+    ended = []
+    huey.post_execute()(lambda task, value, exception: ended.append(exception))
+    assert (work(huey), result()) == (None, None)
+    assert (work(huey), accounts["ada"]["credit"], ended) == ("deposited", 1, [error, None])
+
+
+def test_a_worker_that_lost_its_lease_does_not_overwrite_the_result(huey):
+    result, accounts = deposit_task(huey)
+    lose_lease(huey, stale := huey.dequeue())
+    work(huey)
+    huey.execute(stale)
+    assert (result(), accounts["ada"]["credit"]) == ("deposited", 1)
+
+
+@pytest.mark.parametrize("error", [ValueError, KeyboardInterrupt])
+def test_a_task_that_fails_after_its_commit_is_not_repeated(huey, error):
+    huey.signal(signals.SIGNAL_INTERRUPTED)(lambda _, task: huey.enqueue(task))
+    _, accounts = deposit_task(huey, after=raising(error), retries=3)
+    work(huey)
+    assert (accounts["ada"]["credit"], counted(huey.storage.queue)) == (1, {})
+
+
+def test_a_task_that_fails_before_its_commit_has_the_retries_of_huey(huey):
+    result, accounts = deposit_task(huey, fail, retries=1)
+    work(huey), work(huey)
+    assert (accounts["ada"]["credit"], counted(huey.storage.queue)) == (0, {})
+    with pytest.raises(TaskException, match="ValueError"):
+        result()
+
+
+def test_a_conflict_in_a_task_that_does_not_commit_its_job_is_its_result(huey):
+    result = huey.task()(raising(velocity.ConflictError("changed")))()
+    work(huey)
+    with pytest.raises(TaskException, match="ConflictError"):
+        result()
 
 
 def test_a_chord_counts_a_redelivered_member_once(huey):

@@ -112,6 +112,16 @@ def test_a_lost_lease_is_not_retried(db):
     assert job.lost and calls == [1] and db.get("counters", "a")["n"] == 0
 
 
+def test_a_job_that_is_already_settled_is_not_retried(db):
+    queue = db.queue("jobs", lease=HOUR)
+    queue.put("work")
+    job, calls = queue.claim(), []
+    job.done()
+    with pytest.raises(ConflictError, match="no longer held"):
+        db.run_transaction(lambda tx: calls.append(tx.done(job)), max_attempts=3)
+    assert len(calls) == 1
+
+
 def test_invalid_arguments(db):
     async def coroutine(tx):
         increment(tx)

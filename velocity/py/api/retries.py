@@ -61,14 +61,15 @@ class Retries:
 
     def delay(self, tx: Transaction) -> float | None:
         """Return the seconds to wait after a conflict, or None if it is final."""
+        if not self._is_repeatable or any(job.lost or job._is_settled for job in tx._completed):
+            return None
+        return self.next_delay()
+
+    def next_delay(self) -> float | None:
+        """Count a failed attempt. Return the seconds until the next, or None if it was the last."""
         self._attempts += 1
         left = self._deadline - time.monotonic()
-        if (
-            left <= 0
-            or self._attempts == self._max_attempts
-            or not self._is_repeatable
-            or any(job.lost for job in tx._completed)
-        ):
+        if left <= 0 or self._attempts == self._max_attempts:
             return None
         backoff, self._backoff = self._backoff, min(2 * self._backoff, BACKOFF_MAX)
         return min(_jitter.uniform(0, backoff), left)

@@ -81,8 +81,8 @@ class Job:
     """
 
     __slots__ = (
-        "__weakref__", "_lease", "_length", "_lost", "_pid", "_queue", "_renewer", "_token",
-        "attempts", "body", "fence", "id", "priority", "topic",
+        "__weakref__", "_is_enlisted", "_lease", "_length", "_lost", "_pid", "_queue", "_renewer",
+        "_token", "attempts", "body", "fence", "id", "priority", "topic",
     )  # fmt: skip
 
     id: str
@@ -105,6 +105,7 @@ class Job:
         self._queue, self._token, self._length, self._renewer = queue, token, length, renewer
         self._pid = 0  # of the process that has entered its `with` block
         self._lost: bool | None = None  # None until it is settled, or found to be lost
+        self._is_enlisted = False  # whether it has been passed to Transaction.done
         # A job from a receipt has no known lease: its first holder may be renewing it.
         self._lease = Lease(renewer, self.id, token, length, granted) if granted else None
 
@@ -146,6 +147,10 @@ class Job:
         if self._lost is None:
             return self._lease is not None and self._lease.expired
         return self._lost
+
+    @property
+    def _is_settled(self) -> bool:
+        return self._lost is False
 
     @property
     def receipt(self) -> str:

@@ -44,9 +44,20 @@ def enqueue(
 def complete(tx: Transaction, job: Job, result: Any) -> None:
     if not isinstance(job, Job):
         raise QueryError(f"job must be a Job, got {type(job).__name__}")
+    job._is_enlisted = True
     _join(tx, job._queue)
     tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
     tx._completed = {**tx._completed, job: result}
+
+
+def is_enlisted(job: Job) -> bool:
+    """Return whether the job has been passed to `Transaction.done`."""
+    return job._is_enlisted
+
+
+def is_committed(job: Job) -> bool:
+    """Return whether the job has been passed to `Transaction.done`, and is settled."""
+    return job._is_enlisted and job._is_settled
 
 
 def commit(tx: Transaction, ops: list[Op]) -> list[int]:

@@ -5,14 +5,17 @@ from __future__ import annotations
 import contextlib
 import copy
 from datetime import datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 
 from huey import Huey, signals
 from huey.api import ResultGroup, Task
 
 import velocity
+from velocity.py.api.queue.transactional import is_committed
+from velocity.py.integrations.huey.effects import Uncommitted, run_task
 from velocity.py.integrations.huey.locks import Holders, LeasedLock, executing
-from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage
+from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage, logger
 
 _TOPICS = [TASKS, SCHEDULE]
 
@@ -150,6 +153,33 @@ class VelocityHuey(Huey):  # type: ignore[misc]
         if job is not None and task.receipt is None:
             job.release()  # does nothing if the job was replaced
         return value
+
+    def _execute(self, task: Any, timestamp: datetime) -> Any:
+        """Keep a task in the queue if the transaction that completes its job did not commit."""
+        if (job := task.receipt) is None or not self._is_queued:
+            return super()._execute(task, timestamp)
+        task.execute = partial(run_task, task, job, task.execute)
+        try:
+            return super()._execute(task, timestamp)
+        except Uncommitted as failure:
+            error, task.receipt = failure.__cause__, None
+            logger.warning("Task %s did not commit, and is not acknowledged: %r", task.id, error)
+            self._emit(signals.SIGNAL_ERROR, task, error)
+            self._run_post_execute(task, None, error)
+            with job:  # stops the renewal, even if the database is unavailable
+                job.retry(min(job.attempts, self.storage.lease), error)
+            return None
+        finally:
+            del task.execute
+
+    def _emit(self, signal: str, task: Any, *args: Any, **kwargs: Any) -> None:
+        """A task that has committed does not count as interrupted: a handler would repeat it."""
+        if (
+            signal != signals.SIGNAL_INTERRUPTED
+            or not task.receipt
+            or not is_committed(task.receipt)
+        ):
+            super()._emit(signal, task, *args, **kwargs)
 
     def ack(self, task: Any) -> Any:
         """Remove a task from the queue. Return False if its lease was lost."""
