@@ -22,9 +22,9 @@ Query with a filter:
 
 Use a transaction to make several reads and writes atomic:
 
-    >>> with db.transaction() as tx:
-    ...     ada = tx.get("users", "ada")
-    ...     version = tx.update("users", "ada", {"next_age": ada["age"] + 1})
+    >>> def birthday(tx):
+    ...     tx.update("users", "ada", {"age": tx.get("users", "ada")["age"] + 1})
+    >>> db.run_transaction(birthday)  # retries after a conflict with another writer
     >>> db.close()
 
 See help(velocity.Collection) and help(velocity.VelocityDB) for all methods, and

@@ -27,14 +27,17 @@ def load(db: velocity.VelocityDB, count: int) -> None:
     jobs.put_many((f"job{n}", {"state": "waiting", "priority": n}) for n in range(JOBS))
 
 
+def move_five(tx: velocity.Transaction) -> None:
+    tx.update("orders", "order1", {"$inc": {"total": 5}})
+    tx.update("orders", "order2", {"$inc": {"total": -5}})
+
+
 def program(db: velocity.VelocityDB) -> list[str]:
     """Claim a job, change two orders in a transaction, and sum up. Return the results."""
     job = db["jobs"].find_one_and_update(
         {"state": "waiting"}, {"$set": {"state": "running"}}, sort="-priority"
     )
-    with db.transaction() as tx:
-        tx.update("orders", "order1", {"$inc": {"total": 5}})
-        tx.update("orders", "order2", {"$inc": {"total": -5}})
+    db.run_transaction(move_five)
     totals = db["orders"].aggregate(
         [{"$group": {"_id": "$city", "total": {"$sum": "$total"}}}, {"$sort": {"_id": 1}}]
     )

@@ -80,10 +80,11 @@ class Transaction:
         >>> db = velocity.open()
         >>> accounts = db.create_collection("accounts")
         >>> accounts["ada"] = {"balance": 100}
-        >>> with db.transaction() as tx:
+        >>> def transfer(tx):
         ...     balance = tx.get("accounts", "ada")["balance"]
-        ...     version = tx.update("accounts", "ada", {"balance": balance - 30})
-        ...     version = tx.put("accounts", "bob", {"balance": 30})
+        ...     tx.update("accounts", "ada", {"balance": balance - 30})
+        ...     tx.update("accounts", "bob", {"$inc": {"balance": 30}}, upsert=True)
+        >>> db.run_transaction(transfer)
         >>> accounts["ada"]["balance"], accounts["bob"]["balance"]
         (70, 30)
     """
