@@ -15,6 +15,7 @@ pytest.importorskip("pysyncobj")
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.races("examples/cluster")
 def test_each_job_is_done_once():
     command = [sys.executable, "-m", "examples.cluster", "--jobs", "40", "--workers", "2"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)

@@ -64,6 +64,7 @@ def service(directory):
             server.wait(DEADLINE)
 
 
+@pytest.mark.races("examples/fastapi_service")
 def test_each_order_is_billed_and_shipped_once(tmp_path):
     with service(tmp_path) as http, ThreadPoolExecutor(4) as threads:
 

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from examples.scheduler import __main__ as scheduler
 from examples.scheduler.progress import Counts, line
 from support.waiting import DEADLINE
@@ -15,6 +17,7 @@ from velocity.py.colonyos import ColonyOSAdapter, Process
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.races("examples/scheduler")
 def test_scheduler_finishes_all_jobs(tmp_path):
     command = [sys.executable, "-m", "examples.scheduler", "--jobs", "60", "--dir", tmp_path / "db"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)

@@ -83,6 +83,7 @@ def test_schedulers_on_a_cluster(tmp_path):
     assert set(events(tmp_path).values()) == {1}
 
 
+@pytest.mark.races("examples/apscheduler_shared.py")
 def test_the_example(tmp_path):
     done = subprocess.run(
         [sys.executable, ROOT / "examples" / "apscheduler_shared.py"],

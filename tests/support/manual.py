@@ -65,11 +65,16 @@ def run_examples(name: str, text: str) -> None:
                     exec(compile(source, name, "exec", dont_inherit=True), vars(module))
                 _compare(where, block.output, printed.getvalue())
             elif block.language == "console":
-                assert block.source.startswith("$ "), f"{where}: expected a command"
-                for command, output in _COMMAND.findall(block.source):
-                    _compare(f"{where}: {command}", output, _run_command(command))
+                run_console(name, block)
     finally:
         del sys.modules["example"]
+
+
+def run_console(name: str, block: Block) -> None:
+    """Run the commands of a `console` block, and compare their output."""
+    assert block.source.startswith("$ "), f"{name}:{block.line}: expected a command"
+    for command, output in _COMMAND.findall(block.source):
+        _compare(f"{name}:{block.line}: {command}", output, _run_command(command))
 
 
 def _run_command(command: str) -> str:
