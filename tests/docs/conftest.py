@@ -9,11 +9,11 @@ import pytest
 
 import velocity
 from support.claims import sources
-from support.races import RUNNERS, Example
+from support.races import Example
 from support.waiting import DEADLINE
 
 
-@pytest.fixture(params=RUNNERS)
+@pytest.fixture(params=["threads", pytest.param("processes", marks=pytest.mark.slow)])
 def workers(request):
     return request.param
 

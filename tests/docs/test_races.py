@@ -138,7 +138,6 @@ def test_the_program_of_the_sharding_example(tmp_path):
         ),
     ],
 )
-@pytest.mark.unsampled
 def test_each_job_is_claimed_once(example, name):
     claim = example.prepare("job =", "print(")
     ids = fill(example["jobs"], {"state": "waiting", "priority": 1, "n": 1})

@@ -86,7 +86,6 @@ def test_event_loops_get_each_job_once(example):
         pytest.param("help", marks=pytest.mark.races("velocity/py/api/queue/lock.py#Lock")),
     ],
 )
-@pytest.mark.unsampled
 def test_a_lock_has_one_holder(example, name, tmp_path):
     hold, log = example.prepare("with "), tmp_path / "fences"
 
