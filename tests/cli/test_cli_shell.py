@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from functools import partial
+from importlib.util import find_spec
 
 import pytest
 from hypothesis import given, settings
@@ -211,3 +212,19 @@ def test_the_prompt_without_the_extra(data):
         shell.until("Relaxed JSON requires json5")
         shell.type("exit\r")
         assert shell.process.wait(DEADLINE) == 2
+
+
+def test_completion_and_history_without_the_extra(data):
+    if find_spec("readline") is None:
+        pytest.skip("this Python has no readline")
+    HistoryFile().store_string("collections")
+    with dialogue([sys.executable, "-c", WITHOUT_EXTRA, "shell", data]) as shell:
+        shell.until(PROMPT)
+        shell.type("\x10\r")  # Ctrl-P, the previous command
+        shell.until(PROMPT)
+        shell.type('coun\tuse\t{"n": 1,\r"home.\t"Oslo"}\r')
+        shell.until(PROMPT)
+        shell.type("exit\r")
+        assert shell.process.wait(DEADLINE) == 0
+    completed = 'count users {"n": 1,\n"home.city": "Oslo"}'
+    assert HistoryFile().load_history_strings() == ["exit", completed, "collections", "collections"]

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
 
@@ -21,7 +20,7 @@ from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.numbers import counted, human_duration
 from velocity.py.cli.common.options import add_command, add_database, add_place
 from velocity.py.cli.common.table import on_terminal
-from velocity.py.cli.tools.shell_words import open_brackets, split, statements
+from velocity.py.cli.tools.shell_words import split, statements
 from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
 
@@ -43,7 +42,7 @@ def add_commands(commands: Any, program: Parser, main: Main) -> None:
         "start an interactive prompt",
         ["shell shop", "shell --connect 127.0.0.1:7001"],
         "At the prompt, omit 'velocity' and the database options. JSON needs no quotes, and may "
-        "span lines. The extra 'cli' adds completion, history, colour and relaxed JSON.",
+        "span lines. The extra 'cli' adds multi-line editing, colour and relaxed JSON.",
     )
     add_database(parser)
     add_place(parser)
@@ -93,25 +92,18 @@ def _prompted(options: argparse.Namespace, program: Parser) -> Iterator[str]:
 
 
 def _editor(options: argparse.Namespace, program: Parser) -> Callable[[], str]:
-    if not (find_spec("prompt_toolkit") and on_terminal()):
-        if on_terminal():
-            print_notice(missing_extra("Completion", "prompt_toolkit", "cli"))
-        with suppress(ImportError):  # some Python builds lack it
-            import_module("readline")  # lets input() edit the line
-        return _read_plain
     from velocity.py.cli.tools.shell_completion import Completions
-    from velocity.py.cli.tools.shell_prompt import line_editor
+    from velocity.py.cli.tools.shell_readline import ReadlineEditor
 
     database = partial(open_database, options, read_only=True)
     completions = Completions(_available(program), ["help", *EXIT_COMMANDS], database)
-    return line_editor(PROMPT, CONTINUATION, completions)
+    if on_terminal():
+        if find_spec("prompt_toolkit"):
+            from velocity.py.cli.tools.shell_prompt import line_editor
 
-
-def _read_plain() -> str:
-    text = input(PROMPT)
-    while open_brackets(text):
-        text += "\n" + input(CONTINUATION)
-    return text
+            return line_editor(PROMPT, CONTINUATION, completions)
+        print_notice(missing_extra("Syntax highlighting", "prompt_toolkit", "cli"))
+    return ReadlineEditor(PROMPT, CONTINUATION, completions).read
 
 
 def _available(program: Parser) -> dict[str, Parser]:

@@ -10,6 +10,7 @@ from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 from prompt_toolkit.filters import is_searching
 from prompt_toolkit.formatted_text import StyleAndTextTuples
+from prompt_toolkit.history import History
 from prompt_toolkit.key_binding import KeyBindings, KeyPressEvent
 from prompt_toolkit.lexers import Lexer
 
@@ -35,7 +36,7 @@ def line_editor(prompt: str, continuation: str, completions: Completions) -> Cal
         [("bold", prompt)],
         multiline=True,
         prompt_continuation=continuation,
-        history=HistoryFile(),
+        history=_History(),
         completer=_Completer(completions),
         complete_while_typing=False,
         lexer=_Lexer(),
@@ -69,6 +70,12 @@ def _tab(event: KeyPressEvent) -> None:
             buffer.apply_completion(found[0])
         elif found:
             buffer.start_completion(insert_common_part=True)
+
+
+class _History(HistoryFile, History):
+    def __init__(self) -> None:
+        HistoryFile.__init__(self)
+        History.__init__(self)
 
 
 class _Completer(Completer):
