@@ -216,3 +216,8 @@ def test_a_workbook_is_replaced_only_if_all_its_sheets_are_exported(path):
     assert export("users", to=path) == export(to=path) == (0, "")
     assert_rejected("would be lost: 'notes'", "users", to=path)
     assert_rejected("is an Excel workbook", "--format", "json", to=path)
+
+
+def test_a_directory_and_the_files_of_a_database_are_not_replaced():
+    assert_rejected("reserved in a data directory", to="db/MANIFEST")
+    assert export("--format", "sqlite", to="db") == (2, "velocity export: db: Is a directory\n")

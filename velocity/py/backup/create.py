@@ -119,8 +119,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         raise BackupError(f"{path} is a directory. Specify a file")
     if os.path.exists(target) and not os.path.isfile(target):
         raise BackupError(f"{path} is a device, pipe or socket. Specify a regular file")
-    directory, name = os.path.split(target)
-    if DATABASE_FILE.fullmatch(name) and os.path.exists(os.path.join(directory, "MANIFEST")):
+    if is_database_file(target):
         raise BackupError(f"{path}: this name is reserved in a data directory. Choose another name")
     partial = f"{target}.partial"
     with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
@@ -138,7 +137,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         except BaseException:
             retry_interrupted(os.unlink, partial)
             raise
-        sync_directory(directory)
+        sync_directory(os.path.dirname(target))
 
 
 @contextmanager
@@ -182,3 +181,10 @@ def _is_backup(path: str, id: bytes) -> bool:
         return bool(read_summary(path)["id"] == id)
     except (CorruptionError, StorageError):
         return False
+
+
+def is_database_file(path: str) -> bool:
+    """Return whether the path is in a data directory, with a name that the database uses."""
+    directory, name = os.path.split(os.path.realpath(path))
+    manifest = os.path.join(directory, "MANIFEST")
+    return bool(DATABASE_FILE.fullmatch(name)) and os.path.exists(manifest)

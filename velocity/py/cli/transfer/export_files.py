@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import IO
 
 from velocity._core.errors import StorageError
+from velocity.py.backup.create import is_database_file
 from velocity.py.cli.common.console import open_stream
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.compressions import compressed, decompressed, has_compression_extension
@@ -32,7 +33,9 @@ _REMEDY = "Export to another file, or remove this one first"
 
 
 def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -> None:
-    """Raise InputError if the export could destroy tables or sheets that it does not write."""
+    """Raise InputError if the export could destroy data other than the exported tables."""
+    if is_database_file(path):
+        raise InputError(f"{path}: this name is reserved in a data directory. Choose another name")
     if not _has_content(path):
         return
     try:
