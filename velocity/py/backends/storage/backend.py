@@ -155,13 +155,17 @@ class StorageBackend(Storage, Backend):
             collection: The collection's handle.
 
         Raises:
-            NotFoundError: The collection was dropped.
+            NotFoundError: The collection was dropped or renamed.
         """
         self.check_open()
         entry = self.catalog_entry(collection.name)
         if entry is None or entry.number != collection._number:
             raise NotFoundError(f"collection {collection.name!r} was dropped or renamed")
         return entry
+
+    def _check_name(self, collection: Collection) -> None:
+        """Raise NotFoundError if a drop or a rename has returned. Reads call it."""
+        self.entry_of(collection)
 
     def invalidate_scans(self) -> None:
         """Make open scans fetch their pages again. Call it after a write that bypasses `apply`."""
@@ -239,10 +243,14 @@ class StorageBackend(Storage, Backend):
             NotFoundError: The collection does not exist.
         """
         try:
-            while not self.remove_entry(self._named(name).number):
-                pass  # a concurrent call dropped it first
+            while not self._remove_named(name):
+                pass  # a concurrent call dropped or renamed it first
         finally:
             self.invalidate_scans()
+
+    def _remove_named(self, name: str) -> bool:
+        with self.write_lock():  # so that it is not renamed in between
+            return self.remove_entry(self._named(name).number)
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         """Rename a collection.
@@ -262,8 +270,9 @@ class StorageBackend(Storage, Backend):
                 entry = self._named(name)
                 if self._entry_if_any(new_name) is not None:
                     return False
-                if self.rename_entry(entry, new_name):
-                    return True
+                with self.write_lock():
+                    if self.rename_entry(entry, new_name):
+                        return True
         finally:
             self.invalidate_scans()
 
@@ -305,7 +314,8 @@ class StorageBackend(Storage, Backend):
 
         definitions.alter(self, collection, change, check=schema is not None)
         unfilled = "The schema was changed. Repeat the call to fill in its defaults"
-        with finishing(unfilled), evolve.filling():
+        # After a concurrent rename, the first lookup of the new name fills in the rest.
+        with finishing(unfilled), evolve.filling(), suppress(NotFoundError):
             definitions.fill(self, collection)
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:

@@ -108,7 +108,9 @@ def _install_checked(
         return _update(backend, collection, install)
     except BaseException:
         with suppress(VelocityError):
-            _update(backend, collection, withdraw)
+            for entry in list(backend.catalog()):
+                if entry.number == collection._number:  # it may have been renamed
+                    _update(backend, backend.collection_type(backend, entry), withdraw)
         raise
 
 
@@ -190,4 +192,5 @@ def _update(
 
 
 def _store(backend: StorageBackend, entry: CatalogEntry, metadata: Metadata) -> bool:
-    return backend.commit([Change(entry.number, entry.metadata, new_metadata=pack(metadata))])
+    change = Change(entry.number, entry.metadata, new_metadata=pack(metadata), name=entry.name)
+    return backend.commit([change])

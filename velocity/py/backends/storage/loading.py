@@ -64,4 +64,5 @@ def _change(backend: StorageBackend, entry: CatalogEntry, records: Sequence[Reco
         stamp=max([time.time_ns(), *stamps.values(), *(record.stamp for record in puts)]),
         new_metadata=with_violations(entry, puts),
         replaced=list(stored.values()),
+        name=entry.name,
     )

@@ -106,7 +106,8 @@ class CatalogEntry(NamedTuple):
 class Change:
     """The conditions and writes of a commit in one collection.
 
-    `number`, `metadata`, `max_change_count` and `stamps` are conditions. The rest are writes.
+    `number`, `name`, `metadata`, `max_change_count` and `stamps` are conditions. The rest are
+    writes.
 
     Attributes:
         number: The number of the collection, which must exist.
@@ -120,6 +121,7 @@ class Change:
         stamp: If not 0, the change count becomes `max(change_count + 1, stamp)`.
         new_metadata: If not `None`, the collection's new metadata.
         replaced: The records that `puts` and `deletes` replace, for a storage with indexes.
+        name: The name that the collection must have, or `None` for any.
     """
 
     number: int
@@ -131,6 +133,7 @@ class Change:
     stamp: int = 0
     new_metadata: bytes | None = None
     replaced: list[Record] = field(default_factory=list)
+    name: str | None = None
 
     def holds(self, entry: CatalogEntry | None, stamps: Mapping[str, int]) -> bool:
         """Return whether all conditions hold.
@@ -142,10 +145,13 @@ class Change:
         """
         return (
             entry is not None
-            and entry.metadata == self.metadata
+            and self._is_for(entry)
             and (self.max_change_count is None or entry.change_count <= self.max_change_count)
             and all(stamps.get(id, 0) == stamp for id, stamp in self.stamps.items())
         )
+
+    def _is_for(self, entry: CatalogEntry) -> bool:
+        return self.name in (None, entry.name) and self.metadata == entry.metadata
 
     def applied_to(self, entry: CatalogEntry) -> CatalogEntry:
         """Return the collection's entry as it is after the commit.
@@ -261,6 +267,8 @@ class Storage(ABC):
     def rename_entry(self, entry: CatalogEntry, name: str) -> bool:
         """Rename a collection atomically. By default, raise `ConfigError`.
 
+        With this method, `commit` must check `Change.name`, as `Change.holds` does.
+
         Args:
             entry: The collection, which must still have this name and number.
             name: Its new name, which no collection may have.
@@ -273,7 +281,7 @@ class Storage(ABC):
     def catalog_entry(self, name: str) -> CatalogEntry | None:
         """Return a collection's entry, or `None` if it does not exist.
 
-        Every write calls this method. The default implementation searches `catalog`.
+        Every read and write calls this method. The default implementation searches `catalog`.
 
         Args:
             name: The collection's name.
@@ -294,7 +302,7 @@ class Storage(ABC):
         return None
 
     def write_lock(self) -> AbstractContextManager[object]:
-        """Return the reentrant lock that is held for an upsert, and to retry a conflicting write.
+        """Return the reentrant lock for upserts, drops, renames and retries of conflicting writes.
 
         The default lock is local to this backend. If an override blocks the commits of all other
         threads and processes, no write can starve.

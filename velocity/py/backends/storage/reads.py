@@ -51,6 +51,7 @@ def pages(
     backend.check_open()
     while page := backend.scan_records(collection._number, low, high, reverse, size):
         check()
+        backend._check_name(collection)
         if records := live(page):
             yield records
         last = page[-1].id.encode()
@@ -65,8 +66,7 @@ def read(backend: StorageBackend, collection: Collection, ids: list[str]) -> lis
     for id in ids:
         Document(id, {})  # raises SchemaError for an invalid id
     records = live(records_by_id(backend, collection._number, list(dict.fromkeys(ids))).values())
-    if not records:
-        backend.entry_of(collection)
+    backend._check_name(collection)
     found = {record.id: record for record in records}
     documents = iter(make_documents(found[id] for id in ids if id in found))
     return [next(documents) if id in found else None for id in ids]
@@ -114,8 +114,7 @@ def find(
 
         found = sorted_first(found, key, stop)
     documents = make_documents(islice(found, min(skip, sys.maxsize), stop))
-    if not documents:
-        backend.entry_of(collection)
+    backend._check_name(collection)
     return documents
 
 
@@ -126,8 +125,7 @@ def count(backend: StorageBackend, collection: Collection, filter: Mapping[str, 
         total = sum(1 for _ in matching(backend, collection, filter, False)[0])
     else:
         total = backend.count_records(collection._number, time.time_ns())
-    if not total:
-        backend.entry_of(collection)
+    backend._check_name(collection)
     return total
 
 

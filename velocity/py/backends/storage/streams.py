@@ -49,6 +49,7 @@ def stream(
         found = _read_again(backend, collection, filter, _sorted(found, order, stop))
     records = islice(found, min(skip, sys.maxsize), stop)
     while documents := make_documents(islice(records, AT_ONCE)):
+        backend._check_name(collection)
         yield from documents
     backend.entry_of(collection)  # the records also end if the collection was dropped
 

@@ -93,7 +93,9 @@ def _evaluate(
     """Read the records that a batch touches, and apply it to them."""
     touched: dict[int, tuple[Collection, dict[str, None]]] = {}
     for kind, collection, id, *_ in batch:
-        _, ids = touched.setdefault(collection._number, (collection, {}))
+        first, ids = touched.setdefault(collection._number, (collection, {}))
+        if collection.name != first.name:  # handles from before and after a rename
+            backend.entry_of(collection)
         if id is not None and kind not in ON_COLLECTION:
             ids[id] = None
     parts = {}
@@ -156,7 +158,9 @@ class _Part:
         """The difference between the stage and the storage."""
         entry = self.entry
         stamps = {id: self._stored[id].stamp if id in self._stored else 0 for id in self._ids}
-        change = Change(entry.number, entry.metadata, self._max_change_count, stamps)
+        change = Change(
+            entry.number, entry.metadata, self._max_change_count, stamps, name=entry.name
+        )
         stamp = max(self._now, max([entry.change_count, *stamps.values()]) + 1)
         for id, document in zip(self._ids, self._staged.get_many(self._ids)):
             if document is None:
