@@ -92,15 +92,15 @@ def test_an_old_handle_fails_after_a_drop_and_does_not_reach_the_new_collection(
     assert contents(other["c"]) == {"b": {"n": 1}}
 
 
-def test_a_busy_client_notices_a_dropped_database_within_a_minute(db, server, monkeypatch):
+def test_a_busy_client_notices_a_dropped_database_within_a_second(db, server, monkeypatch):
     old, now = db.create_collection("c", shard=False), time.time()
     monkeypatch.setattr(catalog, "time", SimpleNamespace(time=lambda: now, sleep=time.sleep))
     server.client.drop_database(server.name)
     for _ in range(5):
-        now += 10
+        now += 0.1
         with contextlib.suppress(NotFoundError):
             old.put("a", {})
-    now += 11
+    now += 0.6
     for _ in range(2):
         with pytest.raises(NotFoundError, match="'c' was dropped"):
             old.put("a", {})

@@ -17,7 +17,7 @@ from support.mongodb_relay import Fault, Relay, nth
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
 from velocity.py.api import bulk
-from velocity.py.mongodb import ddl
+from velocity.py.mongodb import catalog, ddl
 
 INC = {"$inc": {"n": 10}}
 INITIAL = {"a": {"n": 1}, "b": {"n": 2}, "c": {"n": 3}}
@@ -138,6 +138,12 @@ def outcomes_of(names, db, url, fault):
 
     with ThreadPoolExecutor(len(names)) as pool:  # each waits out dozens of timeouts
         return dict(zip(names, pool.map(work, names, timeout=5 * DEADLINE)))
+
+
+@pytest.fixture(autouse=True)
+def _lasting_definitions(monkeypatch):
+    """A periodic read of the catalog would shift the positions of the commands."""
+    monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
 
 
 @pytest.fixture(scope="module", params=[pytest.param("sharded", marks=pytest.mark.slow), "set"])

@@ -98,7 +98,6 @@ CALLS = {
     "replace": (lambda c: c.replace("a", {"n": 2}), 2),
     "update": (lambda c: c.update("a", {"n": 2, "at": AT}, ttl=3600), 2),
     "$set and $inc": (lambda c: c.update("a", {"$inc": {"n": 2}, "$set": {"s": "y"}}), 2),
-    "delete": (lambda c: c.delete("a"), True),
     "swap by fields": (lambda c: swap(c, "a", {"n": 1}, {"n": 2}), (True, 2)),
     "swap by version": (lambda c: swap(c, "a", None, {"n": 2}, 1), (True, 2)),
     "swap that replaces": (lambda c: swap(c, "a", {"n": 1}, {"n": 2}, replace=True), (True, 2)),
@@ -115,6 +114,12 @@ def test_a_call_takes_one_round_trip(users, name):
     with RECORDER.recording() as commands:
         assert call(users) == expected
     assert len(commands) == 1, commands
+
+
+def test_a_deletion_takes_three_round_trips(users):
+    with RECORDER.recording() as commands:
+        assert users.delete("a")
+    assert commands == ["update", "delete", "commitTransaction"]
 
 
 def test_other_operators_take_two_round_trips(users):

@@ -13,7 +13,6 @@ from support.store import contents
 from support.threads import run_threads
 from support.waiting import DEADLINE, run_async
 from velocity import ConfigError, DuplicateKeyError, NotFoundError, Schema, SchemaError, UniqueError
-from velocity.backend import StorageBackend
 from velocity.py.api.filtered_writes import as_written
 
 pytestmark = pytest.mark.needs("atomic")
@@ -93,8 +92,7 @@ def test_an_old_handle_reaches_no_collection(scratch, name_is_reused):
     if name_is_reused:
         db.create_collection("old")
     succeeded = []
-    reads_by_number = isinstance(db._backend, StorageBackend)
-    for name, call in (WRITES if reads_by_number else READS | WRITES).items():
+    for name, call in (READS | WRITES).items():
         with suppress(NotFoundError):
             call(old)
             succeeded.append(name)
@@ -221,8 +219,6 @@ def test_a_concurrent_change_of_the_definition_is_finished_or_not_begun(scratch,
 
 @pytest.mark.needs("watch")
 def test_a_change_stream_ends_as_after_a_drop(db, users):
-    if isinstance(db._backend, StorageBackend):
-        pytest.skip("a storage backend reads by the collection's number")
     with users.watch() as changes:
         db.rename_collection("users", "people")
         with db["people"].watch() as new_changes:

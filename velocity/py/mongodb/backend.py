@@ -24,7 +24,7 @@ from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import commit, ddl, holders, loading, transactions
 from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin
-from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.catalog import Catalog, dropped
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import identity, indexes_of
 from velocity.py.mongodb.handle import MongoCollection
@@ -81,9 +81,22 @@ class MongoBackend(StorageBackend):
         """Like `source`, but raises NotFoundError if the collection is known to be renamed."""
         source = self.source(collection._number)
         if source.definition.name != collection.name:
-            self.entry_of(collection)  # it may have its name back
-            return self.source(collection._number)
+            return self.current_source(collection)  # it may have its name back
         return source
+
+    def current_source(self, collection: Collection) -> Source:
+        """Like `source_of`, but reads the definition."""
+        self.check_open()
+        definition = self.definitions.current(collection._number)
+        if definition.name != collection.name:
+            raise dropped(collection.name)
+        return Source(self.connection, self.definitions, definition)
+
+    def entry_of(self, collection: Collection) -> CatalogEntry:
+        return self.current_source(collection).definition.entry
+
+    def _check_name(self, collection: Collection) -> None:
+        self.source_of(collection)
 
     # --- the catalog ---
 
@@ -107,8 +120,10 @@ class MongoBackend(StorageBackend):
         return old.name == entry.name and self.definitions.rename(old, name)
 
     def remove_entry(self, number: int) -> bool:
-        self.definitions.sweep()
         return self.definitions.drop(number)
+
+    def _remove_named(self, name: str) -> bool:
+        return self.definitions.drop(self._named(name).number, name)
 
     def _named(self, name: str) -> CatalogEntry:
         entry = super()._named(name)
@@ -222,16 +237,14 @@ class MongoBackend(StorageBackend):
         if others or change.stamps or change.new_metadata is None:
             return self._commit({}, changes)
         old = self.definitions.cached(change.number)
-        return old.metadata == change.metadata and self.definitions.redefine(
-            old, change.new_metadata
-        )
+        return change._is_for(old.entry) and self.definitions.redefine(old, change.new_metadata)
 
     def _commit(self, searches: Mapping[int, Searches], changes: Sequence[Change]) -> bool:
         try:
             parts = [(self.source(change.number), change) for change in changes]
         except KeyError:  # a collection does not exist
             return False
-        if any(source.definition.metadata != change.metadata for source, change in parts):
+        if not all(change._is_for(source.definition.entry) for source, change in parts):
             return False
         return commit.commit(self._stages, parts, searches)
 

@@ -22,9 +22,10 @@ from velocity._core.errors import (
     PermissionDeniedError,
     UnavailableError,
 )
+from velocity._core.limits import remaining
 from velocity.py.api.outcomes import finishing, preparing
 from velocity.py.mongodb import ddl
-from velocity.py.mongodb.connection import Call, Connection, StoredCollection
+from velocity.py.mongodb.connection import Call, Connection, StoredCollection, within_limit
 from velocity.py.mongodb.definition import Definition, identity
 from velocity.py.mongodb.errors import DUPLICATE_KEY, RejectedError
 from velocity.py.mongodb.layout import Stored
@@ -33,8 +34,8 @@ CATALOG = "velocity.catalog"
 FORMAT = 1
 
 # Times in seconds.
-NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop or a rename waits
-CACHE_MAX = 60.0  # a definition of this age is read again, since dropDatabase leaves no tombstone
+NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits
+CACHE_MAX = 1.0  # a definition of this age is read again, so a rename waits
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
 PATIENCE = 10.0  # after this time, other clients finish a change of a definition
 POLL = 0.02
@@ -75,7 +76,12 @@ class Catalog:
     def cached(self, number: int) -> Definition:
         """Like `current`, but the result may be outdated, in which case writes are rejected."""
         age = abs(time.time() - self._read_at[number])  # unlike time.monotonic, counts suspends
-        return self._cache[number] if age < CACHE_MAX else self.current(number)
+        if age < CACHE_MAX:
+            return self._cache[number]
+        if (seconds := remaining()) is None or seconds > self._connection.timeout:
+            return self.current(number)
+        with within_limit(self._connection.call(seconds)):
+            return self.current(number)
 
     def is_leased(self, number: int, name: str) -> bool:
         """Whether it is certain that no drop or rename of the collection has returned."""
@@ -102,11 +108,11 @@ class Catalog:
 
     def _remember(self, definition: Definition, asked: float) -> Definition:
         known = self._cache.get(definition.number)
-        self._read_at[definition.number] = asked
         if known == definition:
-            return known  # with its cached properties
-        if known is None or known.generation <= definition.generation:
+            definition = known  # with its cached properties
+        elif known is None or known.generation <= definition.generation:
             self._cache[definition.number] = definition
+        self._read_at[definition.number] = asked  # last, or other threads would trust `known`
         return definition
 
     # --- creating and dropping ---
@@ -134,10 +140,11 @@ class Catalog:
             return False
         raise UnavailableError(f"creating collection {name!r} took too long", "not-applied")
 
-    def drop(self, number: int) -> bool:
-        """Drop a collection. Return False if it was dropped before."""
+    def drop(self, number: int, name: str | None = None) -> bool:
+        """Drop a collection. Return False if it was dropped before, or lacks the given name."""
+        self.sweep()
         with self._connection.call(writes=True):
-            live = {"_id": number, "state": "live"}
+            live = {"_id": number, "state": "live"} | ({} if name is None else {"name": name})
             entry = self._entries.find_one_and_update(live, {"$set": _state("dropping")})
         if entry is None:
             return False
@@ -148,7 +155,7 @@ class Catalog:
     def rename(self, old: Definition, name: str) -> bool:
         """Rename a collection. Return False if `old` is outdated, or if the name is taken.
 
-        The new generation makes other clients read the definition before their next write.
+        On return, the server rejects writes under the old name, and no client has it cached.
         """
         try:
             renamed = self._replace(old, replace(_successor(old, old.metadata), name=name))
@@ -156,7 +163,8 @@ class Catalog:
             if error.code != DUPLICATE_KEY:
                 raise
             return False
-        time.sleep(NAME_LEASE)
+        if renamed:
+            time.sleep(CACHE_MAX)
         return renamed
 
     def sweep(self) -> None:
@@ -257,14 +265,15 @@ class Catalog:
 
     # --- within a MongoDB transaction ---
 
-    def lock(self, numbers: list[int], session: ClientSession) -> bool:
+    def lock(self, definitions: list[Definition], session: ClientSession) -> bool:
         """Conflict with the transactions that lock any of these collections.
 
-        Return False if one was dropped.
+        Return False if one was dropped or renamed.
         """
-        live = {"_id": {"$in": numbers}, "state": "live"}
+        named = [{"_id": each.number, "name": each.name} for each in definitions]
+        live = {"$or": named, "state": "live"}
         result = self._entries.update_many(live, {"$inc": {"locks": 1}}, session=session)
-        return result.matched_count == len(numbers)
+        return result.matched_count == len(definitions)
 
     def annotate(self, old: Definition, metadata: bytes, session: ClientSession) -> bool:
         """Store metadata that does not concern other writers. Return False if `old` is outdated."""

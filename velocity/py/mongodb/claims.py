@@ -1,4 +1,4 @@
-"""Claims: find_one_and_update and find_one_and_delete without a transaction.
+"""Claims: find_one_and_update and find_one_and_delete on single writes.
 
 On one shard, an update is one command. Across shards, MongoDB would make that command a
 transaction, whose cost grows with the number of workers. So a claim reads candidates, and writes by

@@ -3,6 +3,9 @@
 MongoDB transactions have snapshot isolation, which detects only conflicts between writes. So a
 commit also writes each document that it has only read, repeats its searches, and, if there are any,
 writes the catalog entries of its collections.
+
+A validator rejects writes under an outdated name or definition, but MongoDB does not validate
+deletions. So each deletion shares a transaction with a write that it does validate.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from velocity.py.backends.storage.stage import StagePool
 from velocity.py.mongodb import transactions
 from velocity.py.mongodb.definition import without_pending
 from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
-from velocity.py.mongodb.layout import encode_record
+from velocity.py.mongodb.layout import Stored, encode_record
 from velocity.py.mongodb.searches import Searches
 from velocity.py.mongodb.source import IDS_MAX, Source
 from velocity.py.mongodb.unique import UniqueKeys, release
@@ -34,8 +37,14 @@ class _Part:
         self.acquired, self.released = self.unique.changed_by(change)
 
     @property
-    def writes_elsewhere(self) -> bool:
-        return bool(self.acquired or self.released or self.change.new_metadata)
+    def needs_transaction(self) -> bool:
+        change = self.change
+        return bool(self.acquired or self.released or change.new_metadata or change.deletes)
+
+    @property
+    def is_outdated(self) -> bool:
+        definition = self.source.definition
+        return self.source.catalog.cached(definition.number).generation > definition.generation
 
     def write(self, session: ClientSession) -> bool:
         source, change = self.source._replace(session=session), self.change
@@ -69,10 +78,12 @@ def commit(
     """
     parts = [_Part(stages, source, change) for source, change in changes]
     documents = sum(len(part.change.stamps) for part in parts)
-    if documents <= 1 and not searches and not any(part.writes_elsewhere for part in parts):
+    if documents <= 1 and not searches and not any(part.needs_transaction for part in parts):
         return all(write_documents(part.source, part.change, []) for part in parts)
 
     def work(session: ClientSession) -> bool:
+        if any(part.is_outdated for part in parts):
+            return False  # the rejection of a bulk that the driver has split looks like a conflict
         if searches and not validate_searches([part.source for part in parts], searches, session):
             return False
         return all(part.write(session) for part in parts)
@@ -107,11 +118,22 @@ def _lock(generation: int) -> dict[str, Any]:
     return {"$inc": {"_v.l": 1}, "$set": {"_v.g": generation}}
 
 
+def lock_for_deletion(source: Source, query: Stored) -> bool:
+    """Lock a document that the source's transaction then deletes. Return False if there is none.
+
+    Raises RejectedError if the source is outdated. The fields are removed, so that the largest
+    document has space for the lock. No counter is 0, so the update always has an effect.
+    """
+    lock = [{"$project": {"_v": 1}}, {"$set": {"_v.l": 0, "_v.g": source.definition.generation}}]
+    with source.call(writes=True):
+        return bool(source.documents.update_one(query, lock, session=source.session).matched_count)
+
+
 def validate_searches(
     sources: Sequence[Source], searches: Mapping[int, Searches], session: ClientSession
 ) -> bool:
-    """Raise ConflictError unless the searches hold. Return False if a collection was dropped."""
-    if not sources[0].catalog.lock([source.definition.number for source in sources], session):
+    """Raise ConflictError unless the searches hold. Return False after a drop or a rename."""
+    if not sources[0].catalog.lock([source.definition for source in sources], session):
         return False
     for source in sources:
         inside = source._replace(session=session)
@@ -139,23 +161,30 @@ def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bo
     absent = [id for id in locked if not stamps[id]]
     inserts = [each for each in puts if not stamps[each["_id"]]]
     inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]
-    others: list[Any] = [
+    updates: list[Any] = [
         *(ReplaceOne(unchanged(each["_id"]), each) for each in puts if stamps[each["_id"]]),
         *(UpdateOne(unchanged(id), _lock(generation)) for id in locked if stamps[id]),
+    ]
+    deletes: list[Any] = [
         *(DeleteOne(unchanged(id)) for id in change.deletes),
         *(DeleteOne({"_id": id}) for id in absent),
     ]
+    only_deletes = deletes and not inserts and not updates
     try:
+        if only_deletes and not lock_for_deletion(source, unchanged(change.deletes[0])):
+            return False
         # Ordered writes would take a round trip from the router for each change of shard.
         if inserts:
             with source.call(writes=True):
                 source.documents.insert_many(inserts, ordered=False, session=source.session)
-        if not others:
-            return True
-        with source.call(writes=True):
-            result = source.documents.bulk_write(others, ordered=False, session=source.session)
+        # In one bulk, the driver would continue after a rejection, and report only the abort.
+        for bulk in filter(None, (updates, deletes)):
+            with source.call(writes=True):
+                result = source.documents.bulk_write(bulk, ordered=False, session=source.session)
+            if result.matched_count + result.deleted_count != len(bulk):
+                return False
     except RejectedError as error:
         if error.code not in (DUPLICATE_KEY, VALIDATION_FAILED):
             raise
         return False
-    return result.matched_count + result.deleted_count == len(others)
+    return True

@@ -6,7 +6,8 @@ import os
 import threading
 import time
 import weakref
-from contextlib import nullcontext, suppress
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
 
 import pymongo
@@ -24,6 +25,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.limits import check, timeout_error
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.mongodb import deployment, errors, privileges
 from velocity.py.mongodb.commands import Commands
@@ -174,6 +176,19 @@ class Connection:
             self.closed = True
         if self._driver is not None and not self._calls:
             self._driver.close()
+
+
+@contextmanager
+def within_limit(call: AbstractContextManager[object]) -> Iterator[None]:
+    """Enter a call whose time limit is the rest of a method's `timeout` argument."""
+    check()
+    try:
+        with call:
+            yield
+    except UnavailableError as error:
+        if getattr(error.__cause__, "timeout", False):
+            raise timeout_error() from error.__cause__
+        raise
 
 
 class Call:

@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary
 from velocity._core.engine import detect_fork
 from velocity._core.errors import HistoryLostError, UnavailableError
 from velocity.py.mongodb import clock
+from velocity.py.mongodb.catalog import dropped
 from velocity.py.mongodb.changes import WAIT, Change, Stream
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.sequences import TICKS_PER_SECOND, Place, before
@@ -164,9 +165,14 @@ class Feed:
         # A feed that is behind may have to scan much of the oplog for one change.
         change = stream.read(None if self.is_current else math.inf)
         self._latest_tick = stream.latest_tick
+        renamed = {each for each in served if each.is_renamed()}
         with self._feeds.lock:
+            for member in renamed:
+                self._feeds.unsubscribe(member)
+                member.error = dropped(member.name)
+                member.wake()
             self._advance(change, stream.tick)
-            self._publish(change, served)
+            self._publish(change, [each for each in served if each not in renamed])
             self._merge()
         if not stream.alive:
             self._close_stream()

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import bson
-from pymongo import DeleteOne, ReplaceOne
+from pymongo import ReplaceOne
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
@@ -45,18 +45,17 @@ def check_size(document: Document) -> None:
 
 
 def load(backend: MongoBackend, collection: Collection, documents: Sequence[Document]) -> None:
-    """Backend.load. It needs transactions only for unique keys and pending definitions."""
-    records = loading.last_records(documents)
+    """Backend.load. It needs transactions for deletions, unique keys and pending definitions."""
+    records, now = loading.last_records(documents), time.time_ns()
     while True:
-        source = backend.source(collection._number)
+        source = backend.source_of(collection)
         definition = source.definition
         if definition.unique_indexes or definition.unpacked.get(PENDING):
-            for at in range(0, len(records), TRANSACTION_MAX):
-                loading.load(backend, collection, records[at : at + TRANSACTION_MAX])
-            return
+            return _commit(backend, collection, records)
         loading.check_indexable(backend, definition.entry, records)
         try:
-            return _write(source, records)
+            _write(source, [each for each in records if each.is_live(now)])
+            return _commit(backend, collection, [each for each in records if not each.is_live(now)])
         except RejectedError as error:
             newest = backend.source(collection._number).definition
             if error.code != VALIDATION_FAILED or newest.generation == definition.generation:
@@ -65,12 +64,15 @@ def load(backend: MongoBackend, collection: Collection, documents: Sequence[Docu
             backend.invalidate_scans()
 
 
+def _commit(backend: MongoBackend, collection: Collection, records: Sequence[Record]) -> None:
+    for at in range(0, len(records), TRANSACTION_MAX):
+        loading.load(backend, collection, records[at : at + TRANSACTION_MAX])
+
+
 def _write(source: Source, records: Sequence[Record]) -> None:
     """Try inserts first, which cost the servers much less than upserts."""
-    now, generation = time.time_ns(), source.definition.generation
     seconds = transactions.time_limit(source.connection, len(records))
-    stored = [encode_record(record, generation) for record in records if record.is_live(now)]
-    rest: list[Any] = [DeleteOne({"_id": each.id}) for each in records if not each.is_live(now)]
+    stored = [encode_record(record, source.definition.generation) for record in records]
     try:
         if stored:
             with source.call(seconds, writes=True):
@@ -78,7 +80,6 @@ def _write(source: Source, records: Sequence[Record]) -> None:
     except RejectedError as error:
         if error.code != DUPLICATE_KEY:
             raise
-        rest += [ReplaceOne({"_id": each["_id"]}, each, upsert=True) for each in stored]
-    if rest:
+        upserts = [ReplaceOne({"_id": each["_id"]}, each, upsert=True) for each in stored]
         with source.call(seconds, writes=True):
-            source.documents.bulk_write(rest, ordered=False)
+            source.documents.bulk_write(upserts, ordered=False)

@@ -46,8 +46,7 @@ class _LockedWrite:
         backend, call, connection = self._backend, self._call, self._backend.connection
         # A search can be slow, so it runs without locks.
         while found := backend.find(self._collection, call.filter, limit=call.limit):
-            definition = backend.definitions.current(self._collection._number)
-            work = partial(self._work, Source(connection, backend.definitions, definition), found)
+            work = partial(self._work, backend.current_source(self._collection), found)
             now = time.monotonic()
             self._deadline = self._deadline or now + connection.timeout
             seconds = max(self._deadline - now, 0) + transactions.time_limit(connection, len(found))

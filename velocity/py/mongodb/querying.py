@@ -73,6 +73,7 @@ class QueryingCollection(StorageCollection):
         query = Query(self._source, filter, order, skip, limit)
         with slow_queries.logging(query, call), closing(query.stream(names)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
+                self._backend._check_name(self)
                 yield from documents
 
     def _repeatable(self, read: Callable[[], T]) -> T:
@@ -93,9 +94,7 @@ class QueryingCollection(StorageCollection):
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> dict[str, Any]:
-        source = self._source
-        current = source._replace(definition=source.catalog.current(self._number))
-        return explain(Query(current, filter, order, skip, limit))
+        return explain(Query(self._backend.current_source(self), filter, order, skip, limit))
 
     def _scanned(
         self, low: bytes, high: bytes | None, reverse: bool, page: Sequence[Record]

@@ -1,6 +1,7 @@
-"""SingleWrites: writes of one document, each in one round trip and without a transaction.
+"""SingleWrites: writes of one document, which do not read it first.
 
-They rely on a cached definition. If it is outdated, the server rejects them.
+They rely on a cached definition. If it is outdated, the server rejects them. That requires a
+transaction for a deletion (commit.py). The others take one round trip.
 """
 
 from __future__ import annotations
@@ -10,13 +11,14 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from pymongo import ReturnDocument
+from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, cas_result_of, make_documents
 from velocity.py.api.swap import Swap
 from velocity.py.backends.storage.primitives import Change, Record
-from velocity.py.mongodb import edits
-from velocity.py.mongodb.commit import write_documents
+from velocity.py.mongodb import edits, transactions
+from velocity.py.mongodb.commit import lock_for_deletion, write_documents
 from velocity.py.mongodb.edits import Edit, Unsuitable
 from velocity.py.mongodb.layout import (
     Stored,
@@ -59,19 +61,27 @@ class SingleWrites:
         return self._edit(id, edit, upsert=kind == "put")
 
     def delete(self, id: str, stamp: int | None = None) -> int:
-        """Delete a live document, if it has the given stamp. Return the number of documents.
-
-        No validator rejects a deletion under an outdated definition. It can leave the keys of a new
-        unique index behind, which give way to the next document that needs them.
-        """
+        """Delete a live document, if it has the given stamp. Return the number of documents."""
         if self.rules.definition.unique_indexes:
             raise Unsuitable
         self.rules.plain(id, {})
         query = {"_id": id, **unexpired(time.time_ns())}
         if stamp is not None:
             query["_v.m"] = stamp
-        with self.source.call(writes=True):
-            return self.source.documents.delete_one(query).deleted_count
+        found = False
+
+        def work(session: ClientSession) -> bool:
+            nonlocal found
+            source = self.source._replace(session=session)
+            if found := lock_for_deletion(source, query):
+                with source.call(writes=True):
+                    source.documents.delete_one({"_id": id}, session=session)
+            return True  # the commit also waits until an absence is durable
+
+        # A router's snapshot may lack a document that was written through another router.
+        connection = self.source.connection
+        transactions.run(connection, work, connection.timeout, read_concern="local")
+        return int(found)
 
     def apply_operators(self, id: str, update: Any, ttl: Any) -> int:
         return self._edit(id, edits.operators(self.rules, id, update, ttl))

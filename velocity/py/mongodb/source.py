@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from typing import Any, NamedTuple
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import UnavailableError
-from velocity._core.limits import check, remaining, timeout_error
+from velocity._core.limits import check, remaining
 from velocity.py.backends.storage.primitives import Record
 from velocity.py.mongodb.catalog import Catalog, Use
-from velocity.py.mongodb.connection import Connection, StoredCollection
+from velocity.py.mongodb.connection import Connection, StoredCollection, within_limit
 from velocity.py.mongodb.definition import Definition, keys_name
 from velocity.py.mongodb.layout import decode_record, id_range, unexpired
 
@@ -51,17 +50,7 @@ class Source(NamedTuple):
         seconds = remaining()
         if seconds is None or self.session is not None:
             return self.call(math.inf)
-        return self._timed_query(seconds)
-
-    @contextmanager
-    def _timed_query(self, seconds: float) -> Iterator[None]:
-        try:
-            with self.call(seconds):
-                yield
-        except UnavailableError as error:
-            if getattr(error.__cause__, "timeout", False):
-                raise timeout_error() from error.__cause__
-            raise
+        return within_limit(self.call(seconds))
 
     def read(self, ids: Sequence[str]) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
+from velocity._core.errors import NotFoundError
 from velocity.py.mongodb.changes import Change
 from velocity.py.mongodb.sequences import Place
 from velocity.py.mongodb.source import Source
@@ -37,6 +38,8 @@ class Subscription:
         self.error: Exception | None = None
         self.used = time.monotonic()
         self.requested = self.caught_up = -math.inf
+        self._catalog, self._number = source.catalog, source.definition.number
+        self._is_dropped = False
         self._total = 0
         self._waiters: deque[threading.Lock] = deque()
 
@@ -45,6 +48,14 @@ class Subscription:
         try:
             return self._total - self.changes[0][1] >= BACKLOG_MAX
         except IndexError:
+            return False
+
+    def is_renamed(self) -> bool:
+        """Whether the collection has another name. Unlike a drop, a rename is not in the stream."""
+        try:
+            return not self._is_dropped and self._catalog.cached(self._number).name != self.name
+        except NotFoundError:
+            self._is_dropped = True
             return False
 
     def offer(self, change: Change) -> None:

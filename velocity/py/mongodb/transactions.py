@@ -37,7 +37,12 @@ def time_limit(connection: Connection, documents: int) -> float:
     return connection.timeout * (1 + documents / DOCUMENTS_PER_TIMEOUT)
 
 
-def run(connection: Connection, work: Callable[[ClientSession], bool], seconds: float) -> bool:
+def run(
+    connection: Connection,
+    work: Callable[[ClientSession], bool],
+    seconds: float,
+    read_concern: str = "snapshot",
+) -> bool:
     """Commit the writes of `work` if it returns True. Return its result.
 
     Raises UnavailableError if no attempt has committed within `seconds`.
@@ -48,7 +53,7 @@ def run(connection: Connection, work: Callable[[ClientSession], bool], seconds: 
         while True:
             began = time.monotonic()
             try:
-                return _attempt(connection, session, work, deadline)
+                return _attempt(connection, session, work, deadline, read_concern)
             except UnavailableError as error:
                 if error.outcome != "not-applied":
                     raise
@@ -81,10 +86,11 @@ def _attempt(
     session: ClientSession,
     work: Callable[[ClientSession], bool],
     deadline: float,
+    read_concern: str,
 ) -> bool:
     limit = min(connection.timeout, ABORT_TIMEOUT_MAX)
     try:
-        session.start_transaction(ReadConcern("snapshot"), MAJORITY)
+        session.start_transaction(ReadConcern(read_concern), MAJORITY)
         with connection.call(max(deadline - time.monotonic(), BACKOFF_FIRST)):
             if not work(session):
                 return False
