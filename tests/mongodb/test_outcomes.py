@@ -122,7 +122,8 @@ def cut_at_each_command(subject, relay, delivery, outage):
                 assert state == before, where
             elif state not in (before, after) and subject.name not in NOT_ATOMIC:
                 eventually(lambda: subject.state() == after)  # the shards are still committing
-            if fault.command:
+            # A cut abort means that the call had timed out before it reached this position.
+            if fault.command and not {"abortTransaction", "killSessions"} & fault.command.keys():
                 break
             assert timeout < TIMEOUT, where
             timeout *= 2
@@ -141,9 +142,10 @@ def outcomes_of(names, db, url, fault):
 
 
 @pytest.fixture(autouse=True)
-def _lasting_definitions(monkeypatch):
+def _repeatable_commands(monkeypatch):
     """A periodic read of the catalog would shift the positions of the commands."""
     monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
+    monkeypatch.setattr(catalog, "NAME_LEASE", 0.0)
 
 
 @pytest.fixture(scope="module", params=[pytest.param("sharded", marks=pytest.mark.slow), "set"])
@@ -162,7 +164,7 @@ def test_writes(deployment, fault, monkeypatch):
     if not FAULTS[fault][1]:
         assert not any(outcomes.values()), "the driver's retry hides a single loss"
     else:
-        assert all("unknown" in each for each in outcomes.values()), outcomes
+        assert [name for name, each in outcomes.items() if "unknown" not in each] == []
         assert all("not-applied" in outcomes[name] for name in ("batch", "transaction", "take"))
 
 
