@@ -134,7 +134,7 @@ class ClusterAdmin:
                         f"cannot transfer leadership: the leader {leader!r} runs a release that "
                         "does not support that. Upgrade it"
                     )
-                node.request_change("lead", name or "", {"from": former})
+                node.request_change("lead", name or "", {"from": former}, deadline)
             node.pause()
         successor = "no other voter became" if name is None else f"node {name!r} did not become"
         raise UnavailableError(

@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
-from velocity.py.cluster.node.node import EXPIRE
+from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.operations import Pause

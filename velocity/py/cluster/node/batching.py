@@ -6,6 +6,8 @@ barriers.
 
 from __future__ import annotations
 
+import select
+import threading
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -22,7 +24,16 @@ from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
-from velocity.py.wire.values import decoded
+from velocity.py.wire.values import decoded, encoded
+
+HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS has only the latter
+_GET = encoded({"method": "get"})[1:]  # a call is its number of fields, followed by its method
+
+
+class _Burst(threading.local):
+    """The requests that a connection's thread has received together."""
+
+    checked = False  # the client was still connected after they had arrived
 
 
 class RequestBatcher:
@@ -44,8 +55,11 @@ class RequestBatcher:
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         # The replica's handles of replicated collections.
         self._handles: dict[str, DirectCollection] = {}
+        self._burst = _Burst()
 
     def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
+        if not payload.startswith(_GET, 1):
+            self._check_connected(connection)
         if len(payload) > CALL_MAX or is_merge(payload):
             return False
         try:
@@ -71,10 +85,23 @@ class RequestBatcher:
         self._node.submit(self._node.writes, write)
         return True
 
+    def _check_connected(self, connection: ClientConnection) -> None:
+        """Raise EOFError if the client has hung up, and so has reported its calls as failed.
+
+        They can wait in a socket for any length of time, such as while this process is paused.
+        """
+        if not self._burst.checked:
+            poller = select.poll()
+            poller.register(connection.socket, HUNG_UP)
+            if poller.poll(0):
+                raise EOFError("the client has disconnected")
+            self._burst.checked = True
+
     def _deadline(self, connection: ClientConnection) -> float:
         return steady_clock() + min(self._timeout, connection.timeout)
 
     def flush(self) -> None:
+        self._burst.checked = False
         self._node.drive_if_pending()
 
     def _find(self, name: str, number: int) -> DirectCollection | None:

@@ -194,7 +194,7 @@ class ManagedNode(Node):
         self._consensus.step_down()  # a late request to it must not append to the log
         self._log_store.sync()
         self.state.reload()
-        self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
+        self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._inbox.clear()
         self._known_members, self._threads = None, [threading.current_thread()]

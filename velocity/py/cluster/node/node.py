@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import os
 import random
 import shutil
@@ -14,14 +15,13 @@ from typing import Any
 
 from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError, VelocityError
 from velocity._core.waiting import Call, Wait, steady_clock
-from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.identity import Identity
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.machine import NodeStateMachine
 from velocity.py.cluster.node.peers import Peers
-from velocity.py.cluster.node.proposals import RETRY_INTERVAL, ProposalQueue
+from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
@@ -36,7 +36,6 @@ from velocity.py.config.cluster import ClusterConfig
 from velocity.py.server.deadline import bounded
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
-from velocity.py.wire.values import encoded
 
 logger = logging.getLogger("velocity")
 
@@ -48,7 +47,6 @@ CATCH_UP_ENTRIES, CATCH_UP_BYTES = 1_000_000, 1 << 30
 COMPACTION_RETRY = 1.0  # seconds between two log compactions while entries must be retained
 CLOCK_INTERVAL = 0.25  # seconds between two updates of the cluster's time
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes
-EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 
 class NodeFailedError(UnavailableError, DatabaseClosedError):
@@ -70,7 +68,7 @@ class Node(Driver):
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (empty, 0)
         self._helper_wakeup, self._stopping = Wait(), threading.Event()
-        self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for)
+        self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._task_writes: dict[Any, list[Call]] = {}  # by event loop
         self.failure: str | None = None  # the reason, if the stop was not requested
@@ -306,9 +304,11 @@ class Node(Driver):
         """As Divergence.request_resync."""
         self._enqueue(self._consensus.divergence.request_resync, name, ticket)
 
-    def request_change(self, action: str, name: str, info: dict[str, Any]) -> None:
+    def request_change(
+        self, action: str, name: str, info: dict[str, Any], deadline: float = math.inf
+    ) -> None:
         """As Membership.request_change."""
-        self._enqueue(self._consensus.membership.request_change, action, name, info)
+        self._enqueue(self._consensus.membership.request_change, action, name, info, deadline)
 
     def pause(self) -> None:
         """Wait briefly before a request is repeated. Raises DatabaseClosedError."""
@@ -336,7 +336,7 @@ class Node(Driver):
             self._check_running()
             if steady_clock() > deadline:
                 raise self.unavailable("unknown")
-            self.request_change(action, name, info)
+            self.request_change(action, name, info, deadline)
             self.pause()
 
     def write(self, payload: bytes, timeout: float) -> Reply:
@@ -344,7 +344,7 @@ class Node(Driver):
 
         `payload` has at most CALL_MAX bytes. Raises UnavailableError.
         """
-        call = Call(payload, None, Wait())
+        call = Call(payload, None, Wait(), steady_clock() + bounded(timeout))
         self.submit(self.writes, call)
         self.writes.wake_if_due()
         reply = _wait_for(call, self.writes, timeout)
@@ -381,6 +381,9 @@ class Node(Driver):
     def drive_if_pending(self) -> None:
         if self.reads.waiting or self.writes.is_due():
             self._drive(wait=False)
+
+    def _recall(self) -> None:
+        self.transport.discard_queued("propose")
 
     def _error_for(self, outcome: str) -> VelocityError:
         """Return the error for a call that failed with this outcome."""
@@ -630,8 +633,11 @@ class Node(Driver):
 
 def _wait_for(call: Call, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
     """Wait for the reply to a thread's call, and return or raise it."""
-    if not queue.line.wait(call.request, bounded(timeout)):
-        queue.fail([call])
+    try:
+        queue.line.wait(call.request, bounded(timeout))
+    finally:
+        if not call.answered:  # after the timeout, or an exception from a signal handler
+            queue.fail([call])
     if type(call.reply) is Failure:
         raise call.reply.error
     return call.reply

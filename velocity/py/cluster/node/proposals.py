@@ -1,4 +1,8 @@
-"""The queue of a node's writes. Writes that wait at the same time share one log entry."""
+"""The queue of a node's writes. Writes that wait at the same time share one log entry.
+
+A call that has failed must not take effect later, when its caller may have written newer data. So
+it is never sent again, and the leader drops a copy that arrives after the call's deadline.
+"""
 
 from __future__ import annotations
 
@@ -10,23 +14,27 @@ from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock, take_calls
+from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
+from velocity.py.wire.values import encoded
 
 RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
 BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
 IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
+# Removes the expired documents, as every entry does in the end.
+EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 
 class _Proposal:
     """An entry that this node has proposed, and its calls."""
 
-    def __init__(self, data: bytes, calls: list[Call]) -> None:
-        self.data, self.calls = data, calls
+    def __init__(self, calls: list[Call], version: int) -> None:
+        self.calls, self.version = calls, version
         # The leader that it was last sent to, and that leader's term.
         self.sent_to: tuple[str | None, int] = None, 0
         self.retry_at = 0.0  # when to send it to the same leader again
@@ -38,14 +46,21 @@ class _Proposal:
 
 
 class ProposalQueue:
-    def __init__(self, wake: Callable[[], None], error_for: Callable[[str], VelocityError]) -> None:
+    def __init__(
+        self,
+        wake: Callable[[], None],
+        error_for: Callable[[str], VelocityError],
+        recall: Callable[[], None],
+    ) -> None:
         """`wake` wakes the driver.
 
-        `error_for` returns the error for a call with a given outcome.
+        `error_for` returns the error for a call with a given outcome. `recall` discards the
+        proposals that the transport has not sent yet.
         """
-        self._wake, self._error_for = wake, error_for
+        self._wake, self._error_for, self._recall = wake, error_for, recall
         self.waiting: deque[Call] = deque()
         self._lock = threading.Lock()  # held to remove calls from `waiting`
+        self._failing = threading.RLock()  # of two threads, only the first learns the outcome
         self._in_flight: dict[int, _Proposal] = {}
         self._session, self._number = secrets.randbits(63), 0
         self._replies = Replies(self.wake_if_due)
@@ -96,9 +111,11 @@ class ProposalQueue:
 
     def fail(self, calls: Sequence[Call]) -> None:
         """Reply to `calls` with an error."""
-        self._replies.deliver(
-            calls, [Failure(self._error_for(self._withdraw(call))) for call in calls]
-        )
+        with self._failing:
+            outcomes = [self._withdraw(call) for call in calls]
+            if "unknown" in outcomes:
+                self._recall()
+            self._replies.deliver(calls, [Failure(self._error_for(each)) for each in outcomes])
 
     def _withdraw(self, call: Call) -> str:
         """Remove a call from the queue if it is still there, and return its outcome."""
@@ -125,9 +142,30 @@ class ProposalQueue:
             if replica.is_duplicate(self._session, number):
                 self.fail(self._in_flight.pop(number).calls)
                 continue
+            if all(call.answered for call in proposal.calls):
+                del self._in_flight[number]
+                continue
             waits = leader == proposal.sent_to and (now < proposal.retry_at or consensus.is_leader)
-            if not waits and consensus.propose(proposal.data):
+            if not waits and consensus.accepts_proposals and self._send(consensus, number, now):
                 proposal.mark_sent(leader, now)
+
+    def _send(self, consensus: Consensus, number: int, now: float) -> bool:
+        """Propose the calls of a batch whose callers are still waiting, if there are any.
+
+        The batch keeps its number, so only one of its copies is applied. EXPIRE replaces the other
+        calls, so the replies have the same positions in every copy.
+        """
+        proposal = self._in_flight[number]
+        live = {call for call in proposal.calls if now < call.deadline and not call.answered}
+        if not live:
+            return False
+        payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
+        floor, version = min(self._in_flight), proposal.version
+        batch = CallBatch(self._session, number, floor, time.time_ns(), payloads, version)
+        if len(live) < len(payloads):  # before they can get the reply to EXPIRE
+            self.fail([call for call in proposal.calls if call not in live and not call.answered])
+        deadline = min(call.deadline for call in live)
+        return consensus.propose(CODECS[version].pack_batch(batch), deadline)
 
     def _make_batch(self, version: int) -> None:
         if self._exempt is not None and (call := self._exempt_call()) is not None:
@@ -136,10 +174,7 @@ class ProposalQueue:
         else:
             calls = take_calls(self.waiting, BATCH_BYTES)
         self._number += 1
-        floor = min(self._in_flight, default=self._number)
-        payloads = [call.payload for call in calls]
-        batch = CallBatch(self._session, self._number, floor, time.time_ns(), payloads, version)
-        self._in_flight[self._number] = _Proposal(CODECS[version].pack_batch(batch), calls)
+        self._in_flight[self._number] = _Proposal(calls, version)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if Pause in map(type, replies):

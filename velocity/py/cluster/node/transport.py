@@ -29,6 +29,7 @@ RECONNECT_DELAY = 0.1  # seconds
 KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
 IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
 TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
+_DISCARDED = "discarded"  # the key that marks a queued message as not to be sent
 
 Receive = Callable[[Message, Message], None]  # takes the connection's handshake and a message
 
@@ -79,6 +80,11 @@ class Transport:
         connection = self._connections.get(to)
         if connection is not None:
             connection.send(message)
+
+    def discard_queued(self, kind: str) -> None:
+        """Drop the messages of this type that are waiting for a connection. Never blocks."""
+        for connection in list(self._connections.values()):
+            connection.discard_queued(kind)
 
     def error_for(self, peer: str) -> str | None:
         """Return why a peer is not connected, or None if it is."""
@@ -165,6 +171,11 @@ class _PeerConnection:
             self._queue.append(message)
         self._wakeup.set()
 
+    def discard_queued(self, kind: str) -> None:
+        for message in self._queue.copy():
+            if message["type"] == kind:
+                message[_DISCARDED] = True  # only the sending thread removes messages
+
     def stop(self) -> None:
         self._stopped = True
         self._wakeup.set()
@@ -210,9 +221,8 @@ class _PeerConnection:
                 if self._unsent:
                     self._channel.socket.sendall(self._unsent)
                     self._unsent = b""
-                else:
-                    payload = CODECS[self._version].pack(self._queue.popleft())
-                    self._channel.send(0, PEER, payload)
+                elif _DISCARDED not in (message := self._queue.popleft()):
+                    self._channel.send(0, PEER, CODECS[self._version].pack(message))
             except (OSError, EOFError, FrameError, ValueError) as error:
                 if self._channel is None:
                     self.objects = isinstance(error, PeerRejectedError)

@@ -164,8 +164,8 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         done = self.log.last_index == self.raftLastApplied and not self.unannounced_since
         return done and not self.compaction.target and self.election.has_live_leader()
 
-    def propose(self, data: bytes) -> bool:
-        """Append `data` to the log, or forward it to the leader.
+    def propose(self, data: bytes, deadline: float = math.inf) -> bool:
+        """Append `data` to the log, or forward it to the leader until `deadline`.
 
         Returns False if proposals are not accepted. The outcome is known only when the entry is
         applied.
@@ -179,8 +179,18 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if self.is_leader:
             self.append(DATA + self.stamp(data))
         else:
-            self.send(str(self.leader), {"type": "propose", "data": data})
+            self.forward({"type": "propose", "data": data}, deadline)
         return True
+
+    def forward(self, request: Message, deadline: float) -> None:
+        """Send a request to the leader, which drops it if it arrives after `deadline`."""
+        if deadline < math.inf:
+            request["until"] = self.lag.leader_time(deadline)
+        self.send(str(self.leader), request)
+
+    def _is_late(self, request: Message) -> bool:
+        term, time = request["until"]  # in another term, it is a time on another clock
+        return bool(term != self.raftCurrentTerm or self.clock() >= time)
 
     def tick(self) -> None:
         syncobj_time.clock = self.clock
@@ -210,7 +220,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if message["type"] != "alive":  # which does not show that the peer receives anything
             self.membership.last_heard[peer] = self.clock()
         handler = self.HANDLERS.get(message["type"])
-        if handler:
+        if handler and not ("until" in message and self._is_late(message)):
             handler(self, peer, message)
 
     # --- log replication ---
@@ -366,6 +376,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def on_leader_contact(self, m: Message) -> None:
         self.election.on_leader_contact(m)
+        self.lag.on_leader_contact(m)
         self.echo = m["echo"]
 
     def _trim_known_entries(self, m: Message) -> None:

@@ -21,17 +21,24 @@ class LagEstimator:
         # The time of the last message, and the local clock minus the leader's.
         self.last_heard = self.offset = 0.0
 
-    def on_append_entries(self, m: dict[str, Any]) -> None:
-        """Update the estimate. Must be called before the entries of the message are appended."""
+    def on_leader_contact(self, m: dict[str, Any]) -> None:
+        """Update the offset between the clocks."""
         now, sent = self.c.clock(), m["echo"][1]
         offset = now - sent
         if m["term"] == self.term:
             offset = min(offset, self.offset + DRIFT * (now - self.last_heard))
         self.term, self.last_heard, self.offset = m["term"], now, offset
-        at, committed = self.target
+
+    def leader_time(self, time: float) -> list[float]:
+        """Return the leader's term, and the earliest time on its clock at a future local time."""
+        return [self.term, time - self.offset - DRIFT * (time - self.last_heard)]
+
+    def on_append_entries(self, m: dict[str, Any]) -> None:
+        """Update the estimate. Must be called before the entries of the message are appended."""
+        sent, (at, committed) = m["echo"][1] + self.offset, self.target
         # Keep the target until it is reached, or it never would be.
-        if sent + offset > at and self.c.raftLastApplied >= committed:
-            self.caught_up_at, self.target = at, (sent + offset, m["commit_index"])
+        if sent > at and self.c.raftLastApplied >= committed:
+            self.caught_up_at, self.target = at, (sent, m["commit_index"])
 
     def on_leader_tick(self) -> None:
         """Record that this node is the leader, and so has every committed entry."""

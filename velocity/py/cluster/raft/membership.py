@@ -7,6 +7,7 @@ learner that has caught up.
 from __future__ import annotations
 
 from collections import deque
+import math
 from typing import Any
 
 from velocity.py.cluster.raft.members import Members, pack_members
@@ -34,17 +35,21 @@ class Membership:
 
     # --- on any node ---
 
-    def request_change(self, action: str, name: str, info: Message) -> None:
+    def request_change(
+        self, action: str, name: str, info: Message, deadline: float = math.inf
+    ) -> None:
         """Ask the leader to "add", "replace" or "remove" a member, or to let it "lead".
 
         Without a name, any voter may succeed the leader `info["from"]`. The caller retries until
-        the request takes effect.
+        the request takes effect, which it does not after `deadline`.
         """
+        if self.c.clock() >= deadline:
+            return
         request = {"act": action, "name": name, "about": info}
         if self.c.is_leader:
             self.on_change_request(self.c.name, request)
         elif self.c.leader is not None:
-            self.c.send(self.c.leader, {"type": "wish", **request})
+            self.c.forward({"type": "wish", **request}, deadline)
 
     def on_change_request(self, peer: str, m: Message) -> None:
         name, members = m["name"], self.c.log.latest_members()[1]

@@ -72,6 +72,7 @@ _OPTIONAL = {
     "checksum": list,
     "lacks": int,
     "lease": int,
+    "until": list,
     "busy": bool,
     "forked": bool,
     "resync": int,
@@ -125,6 +126,8 @@ def _check_types(where: str, fields: Message, schema: dict[str, Any]) -> None:
 def _check_optional(message: Message) -> None:
     where = message["type"]
     _check_types(where, message, {name: _OPTIONAL[name] for name in message.keys() & _OPTIONAL})
+    if "until" in message and not _is_pair(message["until"]):
+        raise ValueError(f"{where}: until must be a pair of numbers")
     pairs = [message["checksum"]] if "checksum" in message else []
     if "replica" in message:
         report = message["replica"]
