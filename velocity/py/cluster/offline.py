@@ -26,7 +26,7 @@ from velocity.py.cluster.backup import (
     reject_incremental,
     replayed_copy,
 )
-from velocity.py.cluster.node.log_store import BASE
+from velocity.py.cluster.node.log_store import BASE, last_position
 from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Members
 from velocity.py.cluster.state.last_write_wins import APPLIED, MEMBERS
 from velocity.py.cluster.status import merged_checks, merged_stats
@@ -80,7 +80,7 @@ class OfflineAdmin(EmbeddedAdmin):
             yield None  # the conversion of a standalone directory was interrupted
             return
         with self._open_journal() as journal:
-            if self._has_applied(_last_index(journal)):
+            if self._has_applied(last_position(journal)[1]):
                 yield None
                 return
             replica, eventual = self._replicated
@@ -193,13 +193,6 @@ def with_complete_log(db: VelocityDB) -> Iterator[VelocityDB]:
     with admin.replayed_engines(None) as replayed:
         with nullcontext(db) if replayed is None else merged_database(replayed, None) as complete:
             yield complete
-
-
-def _last_index(journal: VelocityDB) -> int:
-    """Return the index of the last entry in the database of an EngineLogStore."""
-    for entry in journal["log"].scan(start="e", reverse=True, limit=1):
-        return int(entry.id[1:], 16)
-    return int(journal["log"][BASE]["index"])
 
 
 def _applied_index(engine: Engine, meta: str) -> int:

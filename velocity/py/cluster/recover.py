@@ -7,14 +7,13 @@ complete log when it starts. In both cases the recovery can be repeated.
 
 from __future__ import annotations
 
-import os
 import secrets
 from contextlib import closing
 from typing import NamedTuple, cast
 
 from velocity._core.errors import ConfigError, DatabaseLockedError
 from velocity.py.backends.embedded import EmbeddedBackend
-from velocity.py.cluster.node.log_store import RECOVERED, EngineLogStore
+from velocity.py.cluster.node.log_store import RECOVERED, EngineLogStore, require_log
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.replay import open_stopped, replay
@@ -38,10 +37,7 @@ def recover(directory: str) -> Recovery:
     Raises ConfigError if the directory is not that of a member, and DatabaseLockedError if it is in
     use.
     """
-    if not os.path.exists(os.path.join(directory, "journal", "MANIFEST")):
-        raise ConfigError(
-            f"{directory} is not the data directory of a cluster node: it has no Raft log"
-        )
+    require_log(directory)
     with closing(_lock(directory)), open_stopped(directory) as (log, state):
         name, old = state.name, log.latest_members()[1]
         store = cast(EngineLogStore, log.store)

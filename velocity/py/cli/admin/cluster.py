@@ -136,13 +136,26 @@ def _add_repair_actions(actions: Any) -> None:
 
     parser = add_command(
         actions,
+        "position",
+        run_position,
+        "show the term and index of a stopped node's last entry",
+        ["cluster position -d survivor"],
+        "Use it to choose the node to recover: the one with the highest term, and among those the "
+        "one with the highest index. It does not change the directory.",
+    )
+    add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
+    parser.set_defaults(storage_mode=None)
+    add_json(parser)
+
+    parser = add_command(
+        actions,
         "recover",
         run_recover,
         "turn a surviving node into a new cluster",
         ["cluster recover -d survivor"],
         "Use it only if a majority of the voters is lost for good. The node keeps every entry of "
         "its Raft log and becomes the only member. Its former peers can join with empty "
-        "directories.",
+        "directories. Choose the node with 'velocity cluster position'.",
     )
     add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
     parser.set_defaults(storage_mode=None)
@@ -282,6 +295,27 @@ def run_init(options: argparse.Namespace) -> int:
         options,
         {"node_id": options.node_id},
         f"{path}: node {options.node_id} is the only member of a new cluster",
+    )
+    return 0
+
+
+def run_position(options: argparse.Namespace) -> int:
+    from velocity.py.cluster.position import position_of  # requires the cluster extra
+
+    path = data_dir(options)
+    check_exists(path)
+    name, cluster, term, index, diverged = position_of(path)
+    print_result(
+        options,
+        {
+            "node_id": name,
+            "cluster_id": cluster,
+            "term": term,
+            "index": index,
+            "diverged": diverged,
+        },
+        f"node {name} of cluster {cluster}: term {term}, index {index}"
+        + (", diverged" if diverged else ""),
     )
     return 0
 

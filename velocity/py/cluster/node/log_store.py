@@ -33,6 +33,22 @@ def _base(entry: LogEntry, members: Members) -> dict[str, Any]:
     return {"index": entry.log_index, "before": entry.term, "members": members.to_dict()}
 
 
+def require_log(directory: str) -> None:
+    """Raise ConfigError unless a data directory has a Raft log."""
+    if not os.path.exists(os.path.join(directory, "journal", "MANIFEST")):
+        raise ConfigError(
+            f"{directory} is not the data directory of a cluster node: it has no Raft log"
+        )
+
+
+def last_position(journal: VelocityDB) -> tuple[int, int]:
+    """Return the term and the index of the last entry in the database of an EngineLogStore."""
+    for entry in journal["log"].scan(start="e", reverse=True, limit=1):
+        return entry["term"], int(entry.id[1:], 16)
+    base = journal["log"][BASE]
+    return base["before"], base["index"]
+
+
 class EngineLogStore:
     """A LogStore on an engine. `number` is the unique ID of the data directory."""
 
