@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -13,8 +14,10 @@ pytest.importorskip("pysyncobj")
 
 import velocity  # noqa: E402
 from support.crash.files import cut, image, segments, used_size  # noqa: E402
+from support.faults import fault  # noqa: E402
 from support.waiting import DEADLINE, repeat_until  # noqa: E402
 from velocity._core import engine  # noqa: E402
+from velocity._core.codec import sized_join  # noqa: E402
 from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
 from velocity.py.cluster.raft.members import Members  # noqa: E402
 from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
@@ -335,3 +338,39 @@ def test_the_clock_steps_back_from_version_2_on(follower, version, seconds, stam
     one.apply([SETUP, (900, puts[:1]), (seconds, puts[1:])], version)
     assert (one.replica.db["jobs"]["b"]._stamp - THEN) // SECOND == stamp
     assert [each.id for each in one.events()] == ["a", "b"]
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_invalid_calls_in_the_log_are_rejected_without_default(tmp_path, version):
+    """Earlier releases proposed calls that they had neither converted nor validated."""
+    invalid = [
+        call("update", "a", {"$inc": {"x": 10**400}}),
+        call("put", "b", {"tags": {"x"}}),
+        call("put_many", [("b", {"tags": {"x"}})]),
+        call("update", "a", {"$set": {"tags": {"x"}}}),
+        call("_apply", [["check", ["jobs", 3], "a", None, None, 2**70]], on=None),
+    ]
+    converted = []
+    with closing(Follower(tmp_path, default=converted.append)) as follower:
+        put = call("put", "a", {"x": 1.5})
+        follower.apply([SETUP, (1, [put, *invalid, put])], version)
+        assert [type(each) for each in follower.replies[4:-1]] == [Failure] * len(invalid)
+        assert follower.replies[-1] == 2 and not converted
+
+
+def test_write_in_parts_is_applied_after_a_full_disk(tmp_path):
+    """The disk has space to delete the parts, but not for the write."""
+    puts = [["put", ["jobs", 3], id, None, None, {"x": bytes(12 << 20)}] for id in "ab"]
+    data = sized_join(b"", [encoded({"args": each}) for each in puts])
+    log = [
+        SETUP,
+        (1, [call("_part", "part/1", data[:10], on=None)]),
+        (2, [call("_effects", 0, [], ["part/1"], data[10:], on=None)]),
+    ]
+    with closing(Follower(tmp_path)) as follower:
+        follower.apply(log[:2], 2)
+        with fault("allocate", errno.ENOSPC), pytest.raises(velocity.StorageError):
+            follower.apply(log, 2)
+        follower.replica.reopen()
+        follower.apply(log, 2)
+        assert len(follower.replica.db["jobs"]) == len(puts)

@@ -33,7 +33,7 @@ def transact(
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
-    conditions = [_condition(item, position) for position, item in enumerate(compare)]
+    conditions = [checked_condition(item, position) for position, item in enumerate(compare)]
     branches = checked(otherwise, _KINDS), checked(then, _KINDS)
     if _needs_reading(branches):
         return _transact_reading(db, conditions, branches)
@@ -77,7 +77,7 @@ def _transact_reading(
             continue
 
 
-def _condition(item: Compare | Mapping[str, Any], position: int) -> Compare:
+def checked_condition(item: Compare | Mapping[str, Any], position: int) -> Compare:
     where = f"compare {position}"
     if not isinstance(item, Compare) and isinstance(item, Mapping):
         unknown = [name for name in item if name not in _NAMES]

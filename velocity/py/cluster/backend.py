@@ -37,10 +37,10 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.transport import serve_peer
 from velocity.py.cluster.raft.log import REPLACE_NODE
-from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.raft.members import REPLICA_META, is_internal
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
-from velocity.py.cluster.state.eventual import reject_unique
+from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
 from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
@@ -133,6 +133,7 @@ class NodeBackend(EmbeddedBackend):
             timeout,
             lambda name: self.part_of(name) is self._replicated,
             self.replicated.needs_extra_acks,
+            self.replicated.writer.is_ready,
         )
         self.server = ThreadServer(
             VelocityDB(backend=self),
@@ -246,6 +247,8 @@ class NodeBackend(EmbeddedBackend):
         names = list(dict.fromkeys(name for name in names if isinstance(name, str)))
         parts = set(map(self._current_part_of, names))
         if len(parts) > 1 and not any(map(self._is_local, names)):
+            for name in filter(is_internal, names):
+                self.collection(name)  # raises NotFoundError, whereas a part would find its own
             parts.discard(None)
         if len(parts) > 1:
             raise _several_parts()
@@ -274,6 +277,7 @@ class NodeBackend(EmbeddedBackend):
             return self.part_of(name) is None and super().create_collection(name, schema, level)
         if level is Consistency.EVENTUAL:
             reject_unique(name, schema)
+            reject_reserved(name)
         return not self._is_local(name) and self.replicated.create_collection(name, schema, level)
 
     def rename_collection(self, name: str, new_name: str) -> bool:

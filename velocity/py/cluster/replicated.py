@@ -28,7 +28,7 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.proposer import named
-from velocity.py.cluster.writes.writer import Writer
+from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
@@ -54,30 +54,32 @@ class LogWrites:
     def __init__(self, backend: ReplicatedBackend, collection: Collection) -> None:
         self._backend, self._collection = backend, collection
         self._proposer = proposer = backend.writer.proposer
-        self._names = [collection.name]
         self._encoders = {verb: proposer.encoder(METHODS[verb], collection) for verb in WRITES}
 
     def _message(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        message = self._encoders[verb](*method_arguments(verb, args, kwargs))
-        if verb not in REMOVALS:
-            admit(self._backend.node, len(message))
-        return message
+        return self._encoders[verb](*method_arguments(verb, args, kwargs))
+
+    def _write(self, verb: str, message: bytes) -> Any:
+        try:
+            return self._backend.writer.write_closed(METHODS[verb], self._collection, message)
+        finally:
+            self._backend.writes.count += 1
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if verb not in WRITES:
             return self._backend.send(METHODS[verb], self._collection, args, kwargs)
-        try:
-            return self._proposer.propose(self._message(verb, args, kwargs), self._names)
-        finally:
-            self._backend.writes.count += 1
+        return self._write(verb, self._message(verb, args, kwargs))
 
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         backend, loop = self._backend, runner.loop()
-        if self._proposer.needs_extra_acks(self._collection.name):  # that wait takes a thread
-            return await runner.wait(self.ask, verb, args, kwargs)
         message = self._message(verb, args, kwargs)
+        is_ready = backend.writer.is_ready(verb, *arguments_of(message))
+        if not is_ready or self._proposer.needs_extra_acks(self._collection.name):
+            return await runner.wait(self._write, verb, message)  # those waits take a thread
+        if verb not in REMOVALS:
+            admit(backend.node, len(message))
         call = Call(message, loop, TaskWait(loop), steady_clock() + backend.config.timeout)
         backend.node.write_soon(call)
         await call.request
@@ -175,6 +177,7 @@ class ReplicatedBackend(RpcBackend):
 
     def close(self) -> None:
         self._closed = True
+        self.writer.proposer.validator.close()
 
     def collection(self, name: str) -> Collection:
         return ReplicatedCollection(

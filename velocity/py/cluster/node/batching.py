@@ -20,13 +20,13 @@ from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
-from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decoded, encoded
 
 HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS has only the latter
+_SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments
 _GET = encoded({"method": "get"})[1:]  # a call is its number of fields, followed by its method
 
 
@@ -42,6 +42,7 @@ class RequestBatcher:
     Args:
         is_replicated: Whether a collection's writes go through the Raft log.
         needs_extra_acks: Whether they wait for more than a majority, which requires a thread.
+        is_ready: Whether a method with these arguments may be proposed as it is.
     """
 
     def __init__(
@@ -50,8 +51,9 @@ class RequestBatcher:
         timeout: float,
         is_replicated: Callable[[str], bool],
         needs_extra_acks: Callable[[str], bool],
+        is_ready: Callable[[str, list[Any], dict[str, Any]], bool],
     ) -> None:
-        self._needs_extra_acks = needs_extra_acks
+        self._needs_extra_acks, self._is_ready = needs_extra_acks, is_ready
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         # The replica's handles of replicated collections.
         self._handles: dict[str, DirectCollection] = {}
@@ -65,7 +67,7 @@ class RequestBatcher:
         try:
             call = decoded(payload)
             method, args, (name, number) = call["method"], call["args"], call["collection"]
-            if type(args) is not list or type(call.get("kwargs", call)) is not dict:
+            if (type(args), type(call["collection"]), type(call.get("kwargs", call))) != _SHAPE:
                 return False
             if "timeout" in call.get("kwargs", ()):  # the log must not carry it
                 return False
@@ -73,7 +75,7 @@ class RequestBatcher:
                 return self._begin_read(name, number, args[0], connection, request)
             if method not in WRITES or self._find(name, number) is None:
                 return False
-            if method == "update" and not is_closed(method, args, call.get("kwargs", {})):
+            if not self._is_ready(method, args, call.get("kwargs", {})):
                 return False
             if method not in REMOVALS:
                 admit(self._node, len(payload))

@@ -6,8 +6,8 @@ learner that has caught up.
 
 from __future__ import annotations
 
-from collections import deque
 import math
+from collections import deque
 from typing import Any
 
 from velocity.py.cluster.raft.members import Members, pack_members

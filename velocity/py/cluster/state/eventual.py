@@ -10,6 +10,7 @@ stamps of the two show.
 from __future__ import annotations
 
 import logging
+import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -183,6 +184,13 @@ def not_unique(collection: str, what: str) -> ConsistencyError:
     )
 
 
+def reject_reserved(name: object) -> None:
+    """Raise SchemaError if an eventual collection of this name would replace an internal one."""
+    text = name if isinstance(name, str) else ""
+    if text == EVENTUAL_META or re.fullmatch(rf"{re.escape(CLOCKS_PREFIX)}\d+", text):
+        raise SchemaError(f"the collection name {name!r} is reserved. Choose another name")
+
+
 def reject_unique(collection: str, schema: Schema | None) -> None:
     """Raise ConsistencyError if the schema of an eventual collection has a unique field."""
     for field in schema or ():
@@ -240,7 +248,8 @@ class EventualDatabase(VelocityDB):
                 del numbers[name]
         for name, (number, metadata) in layout.items():
             if name not in numbers:
-                self.engine.drop_collection(name)  # a crash may have left one
+                if f"{CLOCKS_PREFIX}{number}" not in self:  # else only its number was not stored
+                    self.engine.drop_collection(name)  # a crash may have left one
                 self.engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
                 self._register(name, number)
             self._define(self.documents(name), unpack(metadata))

@@ -7,6 +7,7 @@ no older write can arrive, and the record is garbage collected.
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -21,6 +22,8 @@ from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
 from velocity.py.wire.values import decode_value, encode_value
+
+logger = logging.getLogger("velocity")
 
 APPLIED = "at"  # the document with the applied index and the watermarks
 MEMBERS = "members"  # the document with the configuration as of that index
@@ -112,12 +115,25 @@ class Merger:
                     middle = len(writes) // 2
                     self._merge_encoded(name, writes[:middle])
                     writes = writes[middle:]
-            except SchemaError:  # a local index rejects a document that another node accepted
-                if not collection.indexes:
-                    raise
-                with self.db.reindexed(collection):
-                    self._merge_encoded(name, writes)
+            except SchemaError as error:
+                self._merge_rejected(name, writes, error)
                 return
+
+    def _merge_rejected(self, name: str, writes: list[bytes], error: SchemaError) -> None:
+        """Merge writes of which this node rejects one that another node has accepted."""
+        collection = self.db.documents(name)
+        if collection.indexes:
+            with self.db.reindexed(collection):
+                self._merge_encoded(name, writes)
+        elif len(writes) > 1:
+            for write in writes:
+                self._merge_encoded(name, [write])
+        else:  # its size depends on the numbers that a node has given to the field names
+            logger.error(
+                "node %s has skipped a write of another node: %s. Write a smaller document",
+                self.name,
+                error,
+            )
 
     def _wins(
         self, clock: int, node: str, document: Document | None, record: Document | None

@@ -201,7 +201,7 @@ class DocumentStateMachine:
         return {
             each.name: (each._number, self.replica.engine.metadata(direct(each)))
             for each in handles
-            if each.consistency is Consistency.EVENTUAL
+            if each.consistency is Consistency.EVENTUAL and each.name != EVENTUAL_META
         }
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:

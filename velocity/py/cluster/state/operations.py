@@ -21,6 +21,7 @@ from velocity.py.backends.direct import DirectCollection
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.failures import is_local
 from velocity.py.language.arguments import Sort
 from velocity.py.server.dispatch import execute, parse
 from velocity.py.server.session import Session, handle_of
@@ -124,15 +125,16 @@ class Operations:
 
     @contextmanager
     def _assembled(self, parts: list[str], rest: bytes) -> Iterator[tuple[bytes, list[Op]]]:
-        """Yield the joined parts, and the writes that delete them. An error applies those."""
+        """Yield the joined parts, and the writes that delete them. A rejection applies those."""
         cleanup: list[Op] = [("delete", self._meta, id, None, None, None) for id in parts]
         try:
             stored = [each["bytes"] for each in self._meta.get_many(parts) if each is not None]
             if len(stored) < len(parts):
                 raise ConflictError("the first parts of the write have expired")
             yield b"".join([*stored, rest]), cleanup
-        except VelocityError:
-            self._db._backend.apply(cleanup)
+        except VelocityError as error:
+            if not is_local(error):  # the marker of this batch counts the call as completed
+                self._db._backend.apply(cleanup)
             raise
 
     def _check_search(self, search: Search, since: int) -> None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from velocity._core.engine import (
@@ -28,14 +29,11 @@ from velocity._core.engine import (
     skip_collection_numbers,
 )
 from velocity._core.errors import (
-    CorruptionError,
     DatabaseClosedError,
-    MemoryLimitError,
     NotFoundError,
-    StorageError,
     UnavailableError,
-    VelocityError,
 )
+from velocity._core.foreign import Default, plain
 from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
@@ -48,6 +46,7 @@ from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
 from velocity.py.cluster.state.operations import RECORDS, Operations
 from velocity.py.cluster.state.replica_backend import (
@@ -72,9 +71,6 @@ CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_
 REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
 STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
-
-# Errors that are local to this node. It must stop, because the other nodes have applied the entry.
-FATAL = (CorruptionError, DatabaseClosedError, MemoryLimitError, StorageError, MemoryError)
 
 
 class Failure(NamedTuple):
@@ -135,6 +131,8 @@ class Replica:
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
         self.directory, self._on_applied = directory, applied
+        if (default := settings.get("default")) is not None:
+            settings = {**settings, "default": partial(_convert_for_read, default)}
         self._config = ReplicaConfig(directory, **settings)
         self._whole: Backend | None = None
         self._time: tuple[int, float] | None = None  # the cluster's, and the steady clock's then
@@ -220,6 +218,10 @@ class Replica:
         for name in names:
             with _applying(self.db), fixed_time(self._clock + 1):
                 self.db.collection(name).clear()
+
+    def age(self, now: int) -> float:
+        """Return the seconds from the last applied call to `now`, or 0 if there was no call."""
+        return max(0, now - self._clock) / 1e9 if self._sessions else 0.0
 
     def checksum(self) -> int:
         """Return the checksum of the catalog and the documents. Call it on the applying thread."""
@@ -333,7 +335,7 @@ class Replica:
         """Return the name and the metadata of a call's collection, for `_revert_metadata`."""
         try:
             collection = direct(self.db.collection(call["collection"][0]))
-        except (VelocityError, TypeError, LookupError):  # the call has none, or will fail
+        except (ValueError, TypeError, LookupError):  # the call has none, or will fail
             return None
         return [collection.name, self.engine.metadata(collection)]
 
@@ -443,14 +445,28 @@ class Replica:
             self._swaps += 1
 
 
+class _Thread(threading.local):
+    applies = False
+
+
+_thread = _Thread()
+
+
+def _convert_for_read(default: Default, value: Any) -> Any:
+    """The program's `default` converts filters. It never runs while the log is applied."""
+    return plain(value) if _thread.applies else default(value)
+
+
 @contextmanager
 def _applying(db: VelocityDB) -> Iterator[None]:
     """Allow this thread to change a replica within the block."""
     engine = engine_of(db)
     set_applying(engine, True)
+    _thread.applies = True
     try:
         yield
     finally:
+        _thread.applies = False
         set_applying(engine, False)
 
 
@@ -469,8 +485,6 @@ def _revert_metadata(db: VelocityDB, undo: list[Any] | None) -> bool:
 
 def _failed(error: Exception) -> Failure:
     """Return the reply for an error that occurs on every node. Raise any other error."""
-    if isinstance(error, FATAL) or not isinstance(
-        error, (VelocityError, ValueError, TypeError, LookupError)
-    ):
+    if is_local(error):
         raise error
     return Failure(error.with_traceback(None))

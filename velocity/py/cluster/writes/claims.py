@@ -31,7 +31,7 @@ class Claims:
 
     def __init__(self, proposer: Proposer) -> None:
         self._proposer = proposer
-        self._encode = call_encoder({"method": CLAIM}, proposer.config.default, CALL_MAX)
+        self._encode = call_encoder({"method": CLAIM}, None, CALL_MAX)
         self._lock = threading.Lock()
         self._reserved: dict[int, list[str]] = {}  # first candidates in flight, by collection
         self._window = WINDOW_MIN
@@ -57,7 +57,8 @@ class Claims:
             candidates = self._reserve(collection._number, matches)
             try:
                 message = self._encode(
-                    (named(collection), filter, order, candidates, return_new, ttl, update), {}
+                    (named(collection), filter, order, candidates, bool(return_new), ttl, update),
+                    {},
                 )
                 if update is not None:
                     admit(proposer.node, len(message))

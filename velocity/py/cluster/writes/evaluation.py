@@ -12,11 +12,13 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
+from velocity._core.foreign import plain
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
+from velocity.py.backends.embedded import engine_of
 from velocity.py.client.rpc import RpcBackend
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
@@ -28,6 +30,7 @@ from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
+from velocity.py.embedded.dry_run import validate_ops
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.server.dispatch import WireCall, execute
@@ -133,7 +136,7 @@ class Evaluation(RpcBackend):
         return found
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
-        given = list(ops)
+        given = [self._storable(op) for op in ops]
         kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
         try:
             versions = iter(self._propose(kept) if kept else ())
@@ -142,6 +145,19 @@ class Evaluation(RpcBackend):
             raise
         self._applied = self._applied or bool(kept)
         return [0 if op[0] in SEARCH_CONDITIONS else next(versions) for op in given]
+
+    def _storable(self, op: Op) -> Op:
+        """Return an operation with its values converted, or raise the error for an invalid one."""
+        if self.proposer.validator.accepts_op(op):
+            return op
+        kind, collection, id, fields, ttl, expected = op
+        fields = plain(fields.fields if isinstance(fields, Document) else fields, self.default)
+        self.proposer.node.replica.reading(
+            lambda db: validate_ops(
+                engine_of(db), (kind, handle_of(db, *named(collection)), id, fields, ttl, expected)
+            )
+        )
+        return kind, collection, id, fields, ttl, expected
 
     def _propose(self, ops: list[Op]) -> list[int]:
         proposer, written = self.proposer, {op[1].name for op in ops}
@@ -176,11 +192,14 @@ class EvaluatedCollection(CollectionHandle):
     def _upsert_lock(self) -> AbstractContextManager[object]:
         return nullcontext()  # the guarded search orders the upserts of all nodes
 
-    def _is_closed(self, filter: Any, update: Any = None, array_filters: Any = None) -> bool:
+    def _is_closed(
+        self, filter: Any, update: Any = None, array_filters: Any = None, ttl: Any = None
+    ) -> bool:
         return (
             self._backend.proposer.is_upgraded
             and is_closed_filter(filter)
             and is_closed_update(update, array_filters)
+            and (update is None or self._backend.proposer.validator.accepts_update(update, ttl))
         )
 
     def _claim(
@@ -194,7 +213,9 @@ class EvaluatedCollection(CollectionHandle):
         array_filters: Objects | None = None,
     ) -> Document | None:
         filter = self._plain_filter(filter)
-        if changes is not None and self._is_closed(filter, changes, array_filters):
+        if isinstance(changes, dict):
+            changes = plain(changes, self._backend.default)
+        if changes is not None and self._is_closed(filter, changes, array_filters, ttl):
             document = self._backend.claims.claim(self, filter, sort, changes, return_new, ttl)
             if document is not None:
                 return document

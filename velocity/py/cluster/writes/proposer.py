@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from velocity._core.codec import sized_join
+from velocity._core.engine import records_of
 from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.limits import check
 from velocity._core.waiting import Call, Wait, steady_clock
@@ -17,6 +18,7 @@ from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Named, Search
+from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.server.deadline import bounded
@@ -37,6 +39,7 @@ class Proposer:
 
     def __init__(self, node: Node, config: Config) -> None:
         self.node, self.config = node, config
+        self.validator = Validator()
         self._encode_op = call_encoder({}, config.default, MESSAGE_MAX)
 
     @property
@@ -118,6 +121,7 @@ class Proposer:
     def propose_records(self, collection: Collection, documents: Any) -> None:
         """Implement `Backend.load`, in as many entries as the size of the documents requires."""
         self.require_upgrade("store documents with their versions and times")
+        records_of(documents)  # validates them
         data = encoded({"documents": documents})
         admit(self.node, len(data))
         message = _call(RECORDS, named(collection), *self._propose_parts(data, None))
@@ -156,4 +160,4 @@ class Proposer:
 
 
 def _call(method: str, *args: Any) -> bytes:
-    return encoded({"method": method, "args": list(args)}, None, CALL_MAX)
+    return call_encoder({"method": method}, None, CALL_MAX)(args, {})

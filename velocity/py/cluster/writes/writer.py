@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 
 from velocity._core.errors import ConflictError, ConsistencyError
@@ -18,10 +18,14 @@ from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.evaluation import SEARCH_CONDITIONS, Evaluation, NeedsUpgradeError
 from velocity.py.cluster.writes.proposer import Proposer
+from velocity.py.cluster.writes.validation import check_catalog_change
 from velocity.py.config.settings import Config
 from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
+from velocity.py.server.dispatch import WireCall, execute
+from velocity.py.server.session import Session
+from velocity.py.wire.values import decoded
 
 TURNS = 64  # locks that the collections share, by their numbers
 
@@ -50,7 +54,9 @@ class Writer:
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_closed(method.name, args, kwargs):
-            return self._propose_call(method, collection, args, kwargs)
+            return self.write_closed(
+                method, collection, self._encode(method, collection, args, kwargs)
+            )
         try:
             return self._evaluate(method, collection, args, kwargs)
         except NeedsUpgradeError:
@@ -58,10 +64,36 @@ class Writer:
         rest = dict(kwargs)  # 0.1.0 lacks the argument that selects the fields to return
         fields = rest.pop("fields", None) if method.name.startswith("find_one_and_") else None
         try:
-            result = self._propose_call(method, collection, args, rest)
+            message = self._encode(method, collection, args, rest)
+            result = self._propose_call(method, collection, args, rest, message)
         except ConflictError:  # the upgrade has finished in the meantime
             return self._evaluate(method, collection, args, kwargs)
         return result if fields is None else returned_part(fields)(result)
+
+    def write_closed(self, method: Method, collection: Collection | None, message: bytes) -> Any:
+        """Like `write`, for an encoded call of the closed list."""
+        args, kwargs = arguments_of(message)
+        if method.changes_catalog:
+            check_catalog_change(method, collection, args, kwargs)
+        elif not self.is_ready(method.name, args, kwargs):
+            with suppress(NeedsUpgradeError):
+                return self._evaluate(method, collection, args, kwargs)
+        return self._propose_call(method, collection, args, kwargs, message)
+
+    def is_ready(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+        """Whether a write of documents with these decoded arguments may be proposed as it is."""
+        return is_closed(method, args, kwargs) and self.proposer.validator.accepts(
+            method, args, kwargs
+        )
+
+    def _encode(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> bytes:
+        return self.proposer.encoder(method, collection)((*args,), dict(kwargs))
 
     def _propose_call(
         self,
@@ -69,8 +101,8 @@ class Writer:
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
+        message: bytes,
     ) -> Any:
-        message = self.proposer.encoder(method, collection)((*args,), dict(kwargs))
         if adds_data(method.name, args, kwargs):
             admit(self.proposer.node, len(message))
         if collection is not None:
@@ -92,9 +124,16 @@ class Writer:
         attempts = Attempts(self.proposer, method.name, turn)
         with closing(Evaluation(self.proposer, self._claims, attempts)) as backend:
             if collection is None:
-                return method.invoke(VelocityDB(backend=backend), *args, **kwargs)
+                call = WireCall(method, None, [*args], {**kwargs})
+                return execute(VelocityDB(backend=backend), call, Session())
             handle = backend.handle(collection.name, collection._number)
             return method.invoke(handle, *args, **kwargs)
+
+
+def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
+    """Return the arguments of an encoded call, as every node will decode them."""
+    call = decoded(message)
+    return call["args"], call.get("kwargs", {})
 
 
 def collections_of(*given: Iterable[Any]) -> list[Any]:

@@ -1,0 +1,179 @@
+"""Checks the arguments of a closed call (state/closed.py) before it is proposed.
+
+The checks run on an empty private database, so they depend on neither the documents nor `default`.
+A write of documents that fails them is evaluated on this node instead (evaluation.py), where the
+standard implementation converts its values or raises the usual error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from velocity._core.arguments import each
+from velocity._core.engine import as_pair
+from velocity._core.errors import NotFoundError
+from velocity.py.api.backend import Op
+from velocity.py.api.batch import WRITES, checked
+from velocity.py.api.bulk import id_and_fields, id_list
+from velocity.py.api.collection import Collection
+from velocity.py.api.methods import Method
+from velocity.py.api.swap import checked_swap
+from velocity.py.api.transact import checked_condition
+from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.config.settings import Config
+from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.language.arguments import has_operators
+from velocity.py.language.operators.paths import LIST_FILL_MAX, list_position
+from velocity.py.language.updates import read_update
+from velocity.py.records.enums import Consistency
+from velocity.py.records.results import CASRequest
+
+PADDING_MAX = 4 * LIST_FILL_MAX  # list items that one update may make every node allocate
+_ANY = "any"  # a valid name and id
+
+
+class Validator:
+    """Thread-safe. Each check takes the arguments of its method, and yields writes to encode."""
+
+    def __init__(self) -> None:
+        self._backend = EmbeddedBackend(Config())
+        self._backend.create_collection(_ANY, None, None)
+        self._empty = self._backend.local_collection(_ANY)
+        self._checks: dict[str, Callable[..., Iterable[Op]]] = {
+            **dict.fromkeys(("put", "insert", "replace"), self._put),
+            **dict.fromkeys(("put_many", "insert_many"), self._put_many),
+            **dict.fromkeys(("clear", "expire", "popitem"), lambda: ()),
+            "setdefault": lambda id, default=None: self._put(
+                id, {} if default is None else default
+            ),
+            "pop": lambda id, default=None: self._put(id, {_ANY: default}),
+            "delete": lambda id, *, consistency=None: self._delete_many(
+                [id], consistency=consistency
+            ),
+            "delete_many": self._delete_many,
+            "update": self._update,
+            "compare_and_swap": self._compare_and_swap,
+            "batch": lambda operations: self._operations(operations, WRITES),
+            "transact": self._transact,
+            "commit": lambda ops: ((kind, self._empty, *rest) for kind, _, *rest in ops),
+        }
+
+    def close(self) -> None:
+        self._backend.close()
+
+    def accepts(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+        """Whether the arguments of a closed write of documents are valid and need no conversion."""
+        check = self._checks[method]
+        try:
+            validate_ops(self._backend.engine, *check(*args, **kwargs))
+        except Exception:
+            return False
+        return True
+
+    def accepts_op(self, op: Op) -> bool:
+        """Like `accepts`, for one operation of a batch."""
+        return self.accepts("commit", [[op]], {})
+
+    def accepts_update(self, update: Any, ttl: Any) -> bool:
+        """Like `accepts`, for a closed update of any document."""
+        return self.accepts("update", [_ANY, update], {"ttl": ttl})
+
+    def _put(
+        self, id: Any, fields: Any = None, *, ttl: Any = None, consistency: Any = None
+    ) -> list[Op]:
+        _check_level(consistency)
+        return [("put", self._empty, *id_and_fields(id, fields), ttl, None)]
+
+    def _put_many(self, pairs: Any, *, ttl: Any = None, consistency: Any = None) -> Iterator[Op]:
+        yield from self._put(_ANY, {}, ttl=ttl, consistency=consistency)
+        for pair in each(_ordered(pairs), "put", "pairs"):
+            id, fields = as_pair(pair)
+            yield "put", self._empty, id, fields, None, None
+
+    def _delete_many(self, ids: Any, *, consistency: Any = None) -> Iterator[Op]:
+        _check_level(consistency)
+        for id in id_list(_ordered(ids), "delete"):
+            yield "delete", self._empty, id, None, None, None
+
+    def _update(
+        self,
+        id: Any,
+        fields: Any,
+        *,
+        ttl: Any = None,
+        array_filters: None = None,
+        consistency: Any = None,
+    ) -> list[Op]:
+        _check_level(consistency)
+        if not has_operators(fields):
+            return [("update", self._empty, id, fields, ttl, None)]
+        _check_growth([path for paths in fields.values() for path in paths if "." in path])
+        if (program := self._empty._edit_program(fields)) is not None:
+            return [("edit", self._empty, id, program, ttl, None)]
+        read_update(fields)
+        operands = [operand for paths in fields.values() for operand in paths.items()]
+        return [("update", self._empty, id, {_ANY: operands}, ttl, None)]
+
+    def _compare_and_swap(
+        self,
+        id: Any,
+        expected: Any = None,
+        value: Any = None,
+        expected_version: Any = None,
+        replace: Any = False,
+        ttl: Any = None,
+        consistency: Any = None,
+    ) -> list[Op]:
+        checked_swap(self._empty, CASRequest(id, expected, value, expected_version, replace, ttl))
+        return self._put(id, {_ANY: replace}, consistency=consistency)
+
+    def _operations(self, operations: Any, kinds: tuple[str, ...]) -> Iterator[Op]:
+        for op in checked(_ordered(operations), kinds):
+            check = self._update if op.kind == "update" else self._put
+            yield from check(op.id, {} if op.fields is None else op.fields, ttl=op.ttl)
+
+    def _transact(self, compare: Any = (), then: Any = (), otherwise: Any = ()) -> Iterator[Op]:
+        for position, item in enumerate(_ordered(compare)):
+            condition = checked_condition(item, position)
+            yield from self._put(condition.id, condition.fields or {})
+        for branch in (then, otherwise):
+            yield from self._operations(branch, (*WRITES, "get"))
+
+
+def _check_level(consistency: Any) -> None:
+    if consistency is not None:
+        Consistency(consistency)
+
+
+def _check_growth(paths: list[str]) -> None:
+    """A position beyond the end of a list pads it, so a short update can exhaust the memory."""
+    positions = (list_position(part) or 0 for path in paths for part in path.split("."))
+    if sum(min(each, LIST_FILL_MAX) for each in positions) > PADDING_MAX:
+        raise ValueError("the update may build more than a document can hold")
+
+
+def _ordered(items: Any) -> Any:
+    if isinstance(items, set):
+        raise TypeError("a set has a different order on each node")
+    return items
+
+
+def check_catalog_change(
+    method: Method, collection: Collection | None, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> None:
+    """Make the change in an empty database, which raises if an argument is invalid."""
+    with closing(EmbeddedBackend(Config())) as backend:
+        if collection is not None:
+            backend.create_collection(collection.name, None, None)
+            try:
+                method.invoke(backend.collection(collection.name), *args, **kwargs)
+            except NotFoundError:  # the replica may have the index that is dropped
+                if not all(isinstance(name, str) for name in (*args, *kwargs.values())):
+                    raise
+        elif method.name == "create_collection":
+            backend.create_collection(args[0], args[1], None)
+        else:
+            for name in args:
+                backend.create_collection(name, None, None)
