@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import shutil
+import time
 
 import pytest
 
@@ -20,6 +21,7 @@ from velocity import ClusterConfig  # noqa: E402
 from velocity._core import engine  # noqa: E402
 from velocity.py.cli import main  # noqa: E402
 from velocity.py.cluster.recover import recover  # noqa: E402
+from velocity.py.cluster.replay import open_stopped  # noqa: E402
 
 TIMEOUT = 60
 EXPECTED = {
@@ -118,6 +120,43 @@ def test_survivor_becomes_a_cluster_that_its_peers_can_join(cluster, tmp_path, c
     assert "after" in db["jobs"] and db.stats().extra["term"] == term
 
 
+def position(directory, capsys):
+    assert main(["cluster", "position", "-d", str(directory), "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    return found["term"], found["index"]
+
+
+def test_position_is_the_last_entry_of_the_log_or_the_replica(cluster, tmp_path, capsys):
+    before = files(tmp_path / "n1")
+    term, index = newest = position(tmp_path / "n1", capsys)
+    assert (
+        position(tmp_path / "n1.early", capsys) < newest == position(tmp_path / "n1.late", capsys)
+    )
+    assert main(["cluster", "position", "-d", str(tmp_path / "n1")]) == 0
+    assert capsys.readouterr().out.endswith(f": term {term}, index {index}\n")
+    assert files(tmp_path / "n1") == before
+
+    early = position(tmp_path / "n1.early", capsys)
+    replace_directory(tmp_path / "n1.late/replicated", tmp_path / "n1.early/replicated")
+    assert early < position(tmp_path / "n1.early", capsys) <= newest
+
+
+def test_position_ignores_elections_without_entries(cluster, tmp_path, capsys):
+    before = position(tmp_path / "n1", capsys)
+    with open_stopped(str(tmp_path / "n1")) as (log, _):
+        log.setCurrentTerm(log.term + 5, None)
+        log.save_divergence("outvoted", "its checksum differs")
+        log.sync()
+    assert position(tmp_path / "n1", capsys) == before
+    assert main(["cluster", "position", "-d", str(tmp_path / "n1")]) == 0
+    assert capsys.readouterr().out.endswith(", diverged\n")
+
+
+def test_lag_includes_the_time_before_the_start(cluster):
+    started = time.monotonic()
+    assert cluster.start("n1").stats().lag > time.monotonic() - started
+
+
 def test_recovery_can_be_repeated(cluster, tmp_path, capsys):
     for removed in ("n2, n3, n4", "none"):
         assert main(["-d", str(tmp_path / "n1"), "cluster", "recover"]) == 0
@@ -186,11 +225,12 @@ def test_removed_node_can_be_recovered(tmp_path):
         assert contents(db) == {"jobs": {"a": {}}}
 
 
-def test_other_directories_are_rejected(tmp_path, capsys):
+@pytest.mark.parametrize("action", ["position", "recover"])
+def test_other_directories_are_rejected(tmp_path, capsys, action):
     velocity.open(tmp_path / "standalone").close()
     before = files(tmp_path)
     for name, message in ("missing", "database not found"), ("standalone", "it has no Raft log"):
-        assert main(["cluster", "recover", "-d", str(tmp_path / name)]) == 2
+        assert main(["cluster", action, "-d", str(tmp_path / name)]) == 2
         assert message in capsys.readouterr().err
     assert files(tmp_path) == before and not (tmp_path / "missing").exists()
 

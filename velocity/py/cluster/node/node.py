@@ -136,6 +136,7 @@ class Node(Driver):
         self.joined = bool(self.members.all)
         self._update_serving()
         self._update_clock()
+        self._consensus.lag.start_behind(self.replica.age(self.now()))
         self._start_threads(self._run_helper)
         self._driver_wakeup.end()
 

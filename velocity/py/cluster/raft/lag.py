@@ -21,6 +21,11 @@ class LagEstimator:
         # The time of the last message, and the local clock minus the leader's.
         self.last_heard = self.offset = 0.0
 
+    def start_behind(self, seconds: float) -> None:
+        """Record that the node was last known to be up to date this long before it started."""
+        self.caught_up_at -= seconds
+        self.target = self.caught_up_at, 0
+
     def on_leader_contact(self, m: dict[str, Any]) -> None:
         """Update the offset between the clocks."""
         now, sent = self.c.clock(), m["echo"][1]
