@@ -17,6 +17,7 @@ import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.cluster.deployment import retried  # noqa: E402
 from support.cluster.nodes import Nodes  # noqa: E402
+from support.cluster.scenarios import Stage  # noqa: E402
 from support.waiting import DEADLINE, accept, eventually  # noqa: E402
 from velocity._core.waiting import Call, Wait  # noqa: E402
 from velocity.py.cluster.node.transport import Transport  # noqa: E402
@@ -35,10 +36,10 @@ def nodes(tmp_path):
 
 
 def put_through(nodes, name, id, fields):
-    """Write, and return the version of "a" and the members afterwards."""
+    """Write, and return the version of "a" afterwards."""
     with velocity.connect(nodes.address(name), timeout=DEADLINE) as db:
         retried(lambda: db["c"].put(id, fields))
-        return retried(lambda: db["c"]["a"].version), len(db.cluster.members())
+        return retried(lambda: db["c"]["a"].version)
 
 
 @pytest.mark.slow
@@ -60,16 +61,18 @@ def test_failed_write_does_not_replace_a_newer_one(nodes, fault):
         assert put_through(nodes, faulty, "b", {}) == expected
 
 
-@pytest.mark.slow
-def test_failed_membership_change_does_not_return(nodes):
-    leader = nodes.leader()
-    follower = min(nodes.processes.keys() - {leader})
-    with velocity.connect(nodes.address(follower), timeout=2) as db:
-        nodes.links.cut((follower, leader))
-        with pytest.raises(velocity.UnavailableError):
-            db.cluster.add_node("n4", "unix:n4")
-    nodes.links.heal()
-    assert put_through(nodes, follower, "b", {}) == (1, 3)
+@pytest.mark.parametrize(("delay", "takes_effect"), [(0.5, True), (1.1, False)])
+def test_leader_drops_a_membership_change_after_its_deadline(delay, takes_effect):
+    stage = Stage(3, 1)
+    stage.begin()
+    stage.lead("n1")
+    stage.go(1)
+    stage.held, site = {("n2", "n1")}, stage.sites["n2"]
+    site.do(site.node.membership.request_change, "remove", "n2", {}, site.node.clock() + 1)
+    stage.go(delay)
+    stage.held = set()
+    stage.go(1)
+    assert ("n2" not in stage.sites["n1"].node.voters) == takes_effect
 
 
 @pytest.mark.slow

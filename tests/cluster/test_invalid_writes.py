@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 import re
 import threading
@@ -16,7 +15,7 @@ pytest.importorskip("pysyncobj")
 import velocity  # noqa: E402
 import velocity.aio  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
 from velocity import BatchOperation as Op  # noqa: E402
 from velocity import Compare  # noqa: E402
 from velocity.py.api.methods import METHODS, Access, Target  # noqa: E402
@@ -268,4 +267,4 @@ def test_tasks_convert_and_validate(tmp_path):
                 await c.put("a", {"n": HUGE})
             assert (await c.get("a")).fields == {"tags": ["x", "y"]}
 
-    asyncio.run(asyncio.wait_for(main(), DEADLINE))
+    run_async(main())

@@ -15,6 +15,7 @@ import velocity
 from support.cluster.clusters import ROOT, free_ports
 from support.processes.programs import Program
 from velocity.py.cluster.state import closed
+from velocity.py.cluster.writes.validation import Validator
 from velocity.py.language.expressions import arithmetic
 from velocity.py.simulation.contents import Contents, contents_of
 from velocity.py.simulation.replicas import SETTINGS
@@ -38,6 +39,8 @@ def apply_random_pipelines_everywhere(set_attribute):
         "is_closed_update",
         lambda update, *rest: "$rand" in repr(update) or original(update, *rest),
     )
+    accepts = Validator.accepts
+    set_attribute(Validator, "accepts", lambda *call: "$rand" in repr(call) or accepts(*call))
 
 
 def use_own_random_numbers(set_attribute):

@@ -57,7 +57,7 @@ class Validator:
             "compare_and_swap": self._compare_and_swap,
             "batch": lambda operations: self._operations(operations, WRITES),
             "transact": self._transact,
-            "commit": lambda ops: ((kind, self._empty, *rest) for kind, _, *rest in ops),
+            "commit": self._commit,
         }
 
     def close(self) -> None:
@@ -110,7 +110,8 @@ class Validator:
         if not has_operators(fields):
             return [("update", self._empty, id, fields, ttl, None)]
         _check_growth([path for paths in fields.values() for path in paths if "." in path])
-        if (program := self._empty._edit_program(fields)) is not None:
+        program: Any = self._empty._edit_program(fields)
+        if program is not None:
             return [("edit", self._empty, id, program, ttl, None)]
         read_update(fields)
         operands = [operand for paths in fields.values() for operand in paths.items()]
@@ -128,6 +129,10 @@ class Validator:
     ) -> list[Op]:
         checked_swap(self._empty, CASRequest(id, expected, value, expected_version, replace, ttl))
         return self._put(id, {_ANY: replace}, consistency=consistency)
+
+    def _commit(self, ops: Any) -> Iterator[Op]:
+        for kind, _, id, fields, ttl, expected in ops:
+            yield kind, self._empty, id, fields, ttl, expected
 
     def _operations(self, operations: Any, kinds: tuple[str, ...]) -> Iterator[Op]:
         for op in checked(_ordered(operations), kinds):
