@@ -4,8 +4,7 @@ from statistics import median
 
 from bench.colonyos.interface import WORKERS
 from bench.colonyos.measure import MEMORY_FIRST, ON_DISK, POSTGRES, Results
-from bench.harness.tables import format_ratio, latency_cell, microseconds, table, throughput_cell
-from bench.harness.timing import ratio
+from bench.harness.tables import quotient, latency_cell, microseconds, table, throughput_cell
 
 
 def colonyos_table(results: Results, rounds: int) -> str:
@@ -37,9 +36,8 @@ def colonyos_table(results: Results, rounds: int) -> str:
 def lengths_table(results: Results) -> str:
     rows = []
     for operation, lengths in results.lengths.items():
-        short, long = (each.nanoseconds() for each in lengths.values())
-        cells = [latency_cell(short), latency_cell(long), format_ratio(ratio(long, short))]
-        rows.append([operation, *cells])
+        short, long = (latency_cell(each.nanoseconds()) for each in lengths.values())
+        rows.append([operation, short, long, quotient(long, short)])
     names = [f"{length} waiting" for length in next(iter(results.lengths.values()))]
     return (
         f"**Latency in µs by queue length** (`{MEMORY_FIRST}`)\n\n"

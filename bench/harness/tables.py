@@ -1,8 +1,7 @@
 """Formatting of figures and Markdown tables."""
 
+from math import floor, log10
 from statistics import median
-
-from bench.harness.timing import ratio
 
 VELOCITY = "VelocityDB"
 
@@ -18,12 +17,20 @@ def counted(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def format_ratio(value: float) -> str:
-    return f"{value:,.{2 if value < 1 else 1 if value < 10 else 0}f}×"
+def _rounded(value: float, decimals: int) -> str:
+    """Format with *decimals*, or with as many as two significant digits require."""
+    required = 1 - floor(log10(abs(value))) if value else 0
+    return f"{value:,.{max(decimals, required)}f}"
 
 
 def format_number(value: float) -> str:
-    return f"{value:,.{2 if value < 10 else 1 if value < 100 else 0}f}"
+    return _rounded(value, 2 if value < 10 else 1 if value < 100 else 0)
+
+
+def quotient(numerator: str, denominator: str) -> str:
+    """Format the ratio of two figures as they are printed, so that a reader can recompute it."""
+    value = float(numerator.replace(",", "")) / float(denominator.replace(",", ""))
+    return f"{_rounded(value, 0)}×"
 
 
 def microseconds(nanoseconds: float) -> str:
@@ -38,10 +45,10 @@ def latency_cell(
     For a peer, pass VelocityDB's rounds as *velocity* to append its speedup in parentheses.
     """
     cell = format_number(median(rounds) / unit)
-    return f"{cell} ({format_ratio(ratio(rounds, velocity))})" if velocity else cell
+    return f"{cell} ({quotient(cell, latency_cell(velocity, unit=unit))})" if velocity else cell
 
 
 def throughput_cell(rounds: list[float], velocity: list[float] | None = None) -> str:
     """Format the median of per-round rates. *velocity* is as for `latency_cell`."""
-    cell = f"{median(rounds):,.0f}"
-    return f"{cell} ({format_ratio(ratio(velocity, rounds))})" if velocity else cell
+    cell = _rounded(median(rounds), 0)
+    return f"{cell} ({quotient(throughput_cell(velocity), cell)})" if velocity else cell

@@ -122,8 +122,3 @@ def run_threads(loop: Callable[[int], None], threads: int) -> float:
     for worker in workers:
         worker.join()
     return time.perf_counter() - start
-
-
-def ratio(numerators: list[float], denominators: list[float]) -> float:
-    """Return the median of the per-round ratios."""
-    return statistics.median(a / b for a, b in zip(numerators, denominators, strict=True))

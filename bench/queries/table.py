@@ -1,8 +1,7 @@
 """The tables and the chart of the query benchmark."""
 
 from bench.harness.charts import Chart
-from bench.harness.tables import VELOCITY, format_ratio, latency_cell, table
-from bench.harness.timing import ratio
+from bench.harness.tables import VELOCITY, quotient, latency_cell, table
 from bench.queries.calls import BY_ID, SMALL
 from bench.queries.measure import Results
 from bench.queries.scans import CACHED, CHANGED, FIRST
@@ -62,7 +61,7 @@ def details_tables(results: Results) -> str:
             title,
             name,
             latency_cell(samples[name].cpu),
-            format_ratio(ratio(samples[VELOCITY].cpu, samples[name].cpu)),
+            quotient(latency_cell(samples[VELOCITY].cpu), latency_cell(samples[name].cpu)),
         ]
         for title, samples in results.lookups.items()
         for name in (BY_ID, SMALL)

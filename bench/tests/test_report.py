@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from bench.tests.printed import wrong_ratios
 from bench import page, report
 from bench.harness.baselines import plain_documents
 from bench.harness.data import Uniform
@@ -94,6 +95,7 @@ def test_section_is_printed_and_written(tmp_path, capsys, section):
     assert report.main([*sizes, "--only", section, *files]) == 0
     printed, written = capsys.readouterr().out, page.read_block(path, section)
     assert written.startswith("**") and written in printed
+    assert wrong_ratios(written) == []
     assert f'`make bench ARGS="--only {section} --documents 1000 ' in written
     assert not re.search(r"\b1 (rounds|kills)", printed)
     for text in EXPECTED[section]:

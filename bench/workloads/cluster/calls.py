@@ -1,12 +1,11 @@
 """Reads and writes of quorum and strong collections compared with etcd, and the cost of TLS."""
 
 from collections import defaultdict
-from statistics import median
 from typing import Any, NamedTuple
 
 from bench.harness.command import progress
-from bench.harness.tables import format_ratio, latency_cell, table, throughput_cell
-from bench.harness.timing import WrongAnswerError, ratio
+from bench.harness.tables import quotient, latency_cell, table, throughput_cell
+from bench.harness.timing import WrongAnswerError
 from bench.workloads.cluster.cluster_load import IDS
 from bench.workloads.cluster.nodes import CALLS, P50, RATE, Nodes, Process
 
@@ -104,21 +103,17 @@ def calls_table(results: Rounds) -> str:
     for title, callers in results.items():
         is_latency = WORKLOADS[title].figure == P50
         cells = [*map(latency_cell if is_latency else throughput_cell, callers.values())]
-        if etcd := callers.get(ETCD):
-            ours = callers[EMBEDDED], callers[CLIENT]
-            speedups = (ratio(etcd, each) if is_latency else ratio(each, etcd) for each in ours)
-            cells[-1] += f" ({', '.join(map(format_ratio, speedups))})"
+        if ETCD in callers:
+            *ours, etcd = cells
+            speedups = (quotient(etcd, it) if is_latency else quotient(it, etcd) for it in ours)
+            cells[-1] += f" ({', '.join(speedups)})"
         rows.append([title, *cells])
     return table(["Workload", *next(iter(results.values()))], rows)
 
 
 def cpu_table(results: Rounds) -> str:
-    rows = [
-        [
-            title,
-            *(f"{median(row[transport]) / 1e3:,.0f}" for transport in (PLAIN, TLS)),
-            format_ratio(ratio(row[TLS], row[PLAIN])),
-        ]
-        for title, row in results.items()
-    ]
-    return table(["CPU time per write in µs, all processes", PLAIN, TLS, "Ratio"], rows)
+    rows = []
+    for title, row in results.items():
+        cells = latency_cell(row[TLS]), latency_cell(row[PLAIN])
+        rows.append([title, *cells, quotient(*cells)])
+    return table(["CPU time per write in µs, all processes", TLS, PLAIN, "Ratio"], rows)

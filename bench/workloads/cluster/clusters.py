@@ -20,7 +20,7 @@ from typing import Any
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id
 from bench.harness.tables import VELOCITY, counted, table
-from bench.harness.timing import percentile, ratio
+from bench.harness.timing import percentile
 from bench.workloads.cluster import calls, claims
 from bench.workloads.cluster.calls import Rounds
 from bench.workloads.cluster.cluster_load import COUNT, IDS
@@ -117,7 +117,7 @@ def eventual_bursts(nodes: Nodes, rounds: int, seconds: float) -> Row:
         eventual.append(burst("eventual.put"))
         replication_delay(nodes, leader)
     title = "`eventual` writes in a burst, throughput relative to `local`"
-    return [title, f"{ratio(eventual, local):.0%}"]
+    return [title, f"{median(eventual) / median(local):.0%}"]
 
 
 def eventual_throughput(nodes: Nodes, seconds: float) -> Iterator[Row]:

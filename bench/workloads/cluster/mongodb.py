@@ -15,8 +15,8 @@ import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import Uniform, age_of, document, document_id, pairs
 from bench.harness.rows import ages_of
-from bench.harness.tables import VELOCITY, format_number, format_ratio, microseconds, table
-from bench.harness.timing import Case, WrongAnswerError, measure, ratio
+from bench.harness.tables import VELOCITY, format_number, quotient, throughput_cell, microseconds, table
+from bench.harness.timing import Case, WrongAnswerError, measure
 
 PYMONGO = "pymongo"
 DOCUMENTS_MAX = 200_000  # in a copy
@@ -172,15 +172,15 @@ def mongodb_tables(results: dict[str, Any]) -> str:
             [microseconds(statistics.median(each[clock])) for each in (ours, theirs)]
             for clock in ("cpu", "wall")
         )
-        rows.append([f"`{title}`", *cpu, f"{ratio(ours['cpu'], theirs['cpu']):.2f}", *wall])
+        rows.append([f"`{title}`", *cpu, quotient(*cpu), *wall])
     head = ["Call", "Client CPU", "pymongo's CPU", "Ratio", "Latency", "pymongo's latency"]
     ours, theirs = results["copy"][VELOCITY], results["copy"][PYMONGO]
     scans = (f"{format_number(size / 2**20)} MB for {n:,}" for n, size in results["scans"].items())
     return (
         f"**Single calls in µs**\n\n{table(head, rows)}\n\n"
         f"`copy` stores and verifies {results['count']:,} documents at "
-        f"{statistics.median(ours):,.0f} per second, {format_ratio(ratio(ours, theirs))} the rate "
-        f"of an unordered `insert_many`. A scan peaks at {' and '.join(scans)} documents."
+        f"{throughput_cell(ours)} per second, and an unordered `insert_many` stores "
+        f"{throughput_cell(theirs, ours)}. A scan peaks at {' and '.join(scans)} documents."
     )
 
 

@@ -12,15 +12,13 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import SEED
 from bench.harness.rounds import for_each, interleaved, verify
-from bench.harness.tables import counted, microseconds, table
-from bench.harness.timing import ratio
+from bench.harness.tables import counted, latency_cell, quotient, table
 from bench.workloads.everyday.orders import small_orders
 
 COUNT, CALLS, TASKS = 5_000, 500, 32
@@ -178,15 +176,10 @@ def measure(rounds: int, parent: Path | None) -> list[Row]:
 
 
 def calls_table(rows: list[Row]) -> str:
-    cells = [
-        [
-            row.call,
-            row.baseline,
-            *(microseconds(median(times)) for times in (row.times, row.baseline_times)),
-            f"{ratio(row.times, row.baseline_times):.2f}",
-        ]
-        for row in rows
-    ]
+    cells = []
+    for row in rows:
+        times = latency_cell(row.times), latency_cell(row.baseline_times)
+        cells.append([row.call, row.baseline, *times, quotient(*times)])
     head = ["Call", "Baseline", "Time", "Baseline's time", "Ratio"]
     caption = (
         f"**CPU time in µs per call** ({COUNT:,} documents, {counted(len(rows[0].times), 'round')})"

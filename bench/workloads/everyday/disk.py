@@ -19,7 +19,7 @@ from bench.harness.command import add_rounds, parser_for, progress, temporary_di
 from bench.harness.data import document_id, pairs
 from bench.harness.rounds import Rounds, for_each, interleaved, verify
 from bench.harness.sizes import disk_bytes
-from bench.harness.tables import VELOCITY, format_ratio, latency_cell, table
+from bench.harness.tables import VELOCITY, latency_cell, table
 
 BATCH = 1_000
 UPDATED, UPDATES = 1_000, 100  # documents, and calls in a round
@@ -95,8 +95,8 @@ def disk_table(results: dict[str, Any]) -> str:
         [
             "Bytes per document after loading and `compact()`",
             "RocksDB, LZ4",
-            f"{ours:.0f}",
-            f"{theirs:.0f} ({format_ratio(theirs / ours)})" if theirs else "",
+            latency_cell([ours], unit=1),
+            latency_cell([theirs], [ours], unit=1) if theirs else "",
         ],
         [
             "One `update` with `sync_writes`, in µs",

@@ -21,8 +21,8 @@ from bench.harness.command import add_rounds, parser_for, progress, temporary_di
 from bench.harness.data import Access, Hot, Uniform, document, pairs
 from bench.harness.isolated import isolated
 from bench.harness.rows import ages_of, ids_of
-from bench.harness.tables import format_ratio, microseconds, table
-from bench.harness.timing import Case, measure, percentile, ratio
+from bench.harness.tables import quotient, microseconds, table
+from bench.harness.timing import Case, measure, percentile
 from bench.workloads.documents.reads import read_field
 
 RATE = 10_000  # writes per second
@@ -100,7 +100,7 @@ def cases(count: int, access: Access, readers: dict[str, Any]) -> list[Case]:
 def measure_reads(
     count: int, rounds: int, block_s: float, folder: Path, reader: velocity.VelocityDB
 ) -> dict[str, dict[str, float]]:
-    """Return, per access pattern, each reader's CPU ns per get and its ratio to read-only."""
+    """Return, per access pattern, each reader's CPU ns per get."""
     with ExitStack() as stack:
         owned = stack.enter_context(velocity.open(str(folder / "own")))
         users = owned.create_collection("users")
@@ -118,11 +118,7 @@ def measure_reads(
         results = {}
         for title, access in (("uniform", Uniform(count)), ("64 hot", Hot(count))):
             samples = measure(cases(count, access, readers), rounds, block_s)
-            ours = samples["read-only"].cpu
             results[title] = {name: statistics.median(each.cpu) for name, each in samples.items()}
-            results[title] |= {
-                f"{name} over read-only": ratio(each.cpu, ours) for name, each in samples.items()
-            }
         return results
 
 
@@ -147,7 +143,7 @@ def readers_table(results: dict[str, Any], count: int) -> str:
     for title, found in results["reads"].items():
         for name in ("read-only", "owner", "LMDB"):
             if name in found:
-                over = format_ratio(found[f"{name} over read-only"])
+                over = quotient(microseconds(found[name]), microseconds(found["read-only"]))
                 rows.append([f"`get`, {title}", name, microseconds(found[name]), over])
     head = ["Operation", "Reader", "CPU time, µs", "Relative to read-only"]
     seen = results["seen"]

@@ -7,7 +7,7 @@ import velocity
 from bench.harness import timing
 from bench.harness.data import Uniform
 from bench.harness.rounds import Rounds, verify
-from bench.harness.tables import counted, latency_cell, table
+from bench.harness.tables import counted, latency_cell, quotient, table
 
 NONE, DELAYED, LEASED = "None", "Delayed", "Leased"
 DAY_S = 86_400
@@ -60,7 +60,7 @@ def backlog_table(results: Rounds, count: int) -> str:
         [
             name if name == NONE else f"{count:,} {name.lower()}",
             latency_cell(times),
-            f"{timing.ratio(times, results[NONE]):.2f}×",
+            quotient(latency_cell(times), latency_cell(results[NONE])),
         ]
         for name, times in results.items()
     ]
