@@ -1,9 +1,8 @@
 """Updates the generated blocks of a Markdown page.
 
 A block is the text between `<!-- bench:start NAME -->` and `<!-- bench:end NAME -->`. NAME is a
-section of the report, or "machine" for the description of the machine. The marks of the README's
-headline table have no name. The chart of a section is saved as NAME.svg, in a directory with the
-name of the page.
+section of the report, or "machine" for the description of the machine. The chart of a section is
+saved as NAME.svg, in a directory with the name of the page.
 """
 
 import re
@@ -11,12 +10,11 @@ from pathlib import Path
 
 from bench.harness.charts import Chart, save_chart
 
-MACHINE, SUMMARY = "machine", ""
+MACHINE = "machine"
 
 
 def marks(name: str) -> tuple[str, str]:
-    suffix = f" {name}" if name else ""
-    return f"<!-- bench:start{suffix} -->", f"<!-- bench:end{suffix} -->"
+    return f"<!-- bench:start {name} -->", f"<!-- bench:end {name} -->"
 
 
 def _split(path: Path, name: str) -> tuple[str, str, str]:

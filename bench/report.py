@@ -22,7 +22,7 @@ from bench.harness import machine
 from bench.harness.command import add_directory, progress
 from bench.harness.section import Section
 from bench.peers.registry import add_stores
-from bench.sections import SECTIONS
+from bench.sections import SECTIONS, SUMMARIZED
 from bench.workloads.storage import space
 
 QUICK = {"documents": 100_000, "rounds": 6, "block_ms": 5, "load": 1_000_000, "quiet": 1}
@@ -84,7 +84,7 @@ def make_parser() -> argparse.ArgumentParser:
         action="store_true",
         help="describe this machine below each table, and keep the page's own description",
     )
-    add("--summary", type=Path, metavar="FILE", help="update the headline table in this file")
+    add("--summary", type=Path, metavar="FILE", help="update the headline tables in this file")
     add("--json", type=Path, metavar="FILE", help="write all samples to this file as JSON")
     add("--against", metavar="COMMIT", help="compare the working tree with this commit instead")
     add(
@@ -116,14 +116,22 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
         if options.write:
             page.check_update(options.write, options.only, page_machine(options))
         if options.summary:
-            page.read_block(options.summary, page.SUMMARY)
+            check_summary(options)
     except (OSError, ValueError) as error:
         parser.error(str(error))
-    if options.summary and "peers" not in options.only:
-        parser.error("--summary requires the section peers. Add it to --only")
-    if options.summary and "VelocityDB" not in options.stores:
-        parser.error("--summary requires the store VelocityDB. Add it to --stores")
     return options
+
+
+def check_summary(options: argparse.Namespace) -> None:
+    names = [name for name in SUMMARIZED if name in options.only]
+    if not names:
+        raise ValueError(
+            f"--summary requires the section {' or '.join(SUMMARIZED)}. Add it to --only"
+        )
+    if "VelocityDB" not in options.stores:
+        raise ValueError("--summary requires the store VelocityDB. Add it to --stores")
+    for name in names:
+        page.read_block(options.summary, name)
 
 
 def page_machine(options: argparse.Namespace) -> str:
@@ -176,8 +184,8 @@ def main(arguments: list[str] | None = None) -> int:
             options.json.write_text(json.dumps(samples))
         if options.write:
             page.write_section(options.write, name, text, section.chart)
-        if options.summary and name == "peers":
-            page.write_block(options.summary, page.SUMMARY, section.summary)
+        if options.summary and name in SUMMARIZED:
+            page.write_block(options.summary, name, section.summary)
     if options.write:
         page.write_block(options.write, page.MACHINE, page_machine(options))
     return 0

@@ -16,7 +16,7 @@ from bench.harness.section import Section
 from bench.peers import table as peers_table
 from bench.peers.compare import compare
 from bench.peers.registry import peer_versions, variants_of
-from bench.queries import claims
+from bench.queries import claims, filters
 from bench.queries import measure as queries_workload
 from bench.queries import table as queries_table
 from bench.workloads.cache import libraries
@@ -31,8 +31,9 @@ from bench.workloads.queues import measure as queue_workload
 from bench.workloads.storage import backups, commits, footprint, opening, restart, space
 
 
-def redis_versions() -> list[str]:
-    return [*peer_versions(["Redis"]), *package_versions("hiredis")]
+def slow_rounds(options: argparse.Namespace) -> int:
+    """Return the rounds of a section in which one round takes about a minute."""
+    return min(5, max(1, options.rounds // 3))
 
 
 def postgres_versions() -> list[str]:
@@ -47,7 +48,7 @@ def peers(options: argparse.Namespace) -> Section:
         {key: asdict(outcome) for key, outcome in outcomes.items()},
         peers_table.latency_table(outcomes, count, rounds),
         details=peers_table.details_table(outcomes, count),
-        peers=peer_versions(options.stores),
+        peers=peer_versions(options.stores) + package_versions("msgspec"),
         chart=peers_table.chart(outcomes),
         summary=peers_table.summary(outcomes, count),
     )
@@ -60,7 +61,7 @@ def dict_ratios(options: argparse.Namespace) -> Section:
         [asdict(result) for result in results],
         ratios.ratios_table(results, count, rounds),
         details=ratios.details_table(results),
-        peers=package_versions("msgpack"),
+        peers=package_versions("msgspec"),
     )
 
 
@@ -86,6 +87,17 @@ def queries(options: argparse.Namespace) -> Section:
     )
 
 
+def filtered_calls(options: argparse.Namespace) -> Section:
+    count = min(options.documents, filters.COUNT_MAX)
+    results = filters.measure(count, options.rounds)
+    return Section(
+        results,
+        filters.filters_table(results, count, options.rounds),
+        peers=peer_versions(["SQLite"]),
+        summary=filters.summary(results, count),
+    )
+
+
 def everyday_calls(options: argparse.Namespace) -> Section:
     rows = calls.measure(options.rounds, options.dir)
     return Section([asdict(row) for row in rows], calls.calls_table(rows))
@@ -102,8 +114,8 @@ def realistic_documents(options: argparse.Namespace) -> Section:
     count = min(options.documents, realistic.COUNT_MAX)
     results = realistic.measure(count, max(2, options.rounds // 3), options.dir)
     peers = [*peer_versions(["SQLite", "LMDB"]), program_version("mongod")]
-    text = realistic.realistic_table(results)
-    return Section(asdict(results), text, peers=peers + package_versions("pymongo"))
+    text = realistic.realistic_tables(results)
+    return Section([*map(asdict, results)], text, peers=peers + package_versions("pymongo"))
 
 
 def disk_costs(options: argparse.Namespace) -> Section:
@@ -123,14 +135,14 @@ def job_claims(options: argparse.Namespace) -> Section:
 def job_queue(options: argparse.Namespace) -> Section:
     sizes = queue_workload.sizes_for(options.documents, options.rounds, options.block_ms / 1e3)
     results = queue_workload.measure(sizes, options.dir)
-    peers = [*redis_versions(), *postgres_versions()]
+    peers = [*peer_versions(["Redis"]), *postgres_versions()]
     return Section(asdict(results), queue_workload.queue_tables(results), peers=peers)
 
 
 def task_frameworks(options: argparse.Namespace) -> Section:
     burst, single = (max(2, round(options.block_ms * factor)) for factor in (15, 2.5))
     results = frameworks.measure(min(7, options.rounds - 1), burst, single, options.dir)
-    peers = [*package_versions(*FRAMEWORK_PACKAGES), *redis_versions()]
+    peers = [*package_versions(*FRAMEWORK_PACKAGES, "redis"), *peer_versions(["Redis"])]
     return Section(asdict(results), frameworks.frameworks_table(results), peers=peers)
 
 
@@ -158,12 +170,12 @@ def thread_scaling(options: argparse.Namespace) -> Section:
 
 
 def shared_and_served(options: argparse.Namespace) -> Section:
-    results = served.measure(max(1, options.rounds // 5), options.block_ms / 100, options.dir)
+    results = served.measure(options.rounds, options.block_ms / 200, options.dir)
     return Section(
         asdict(results),
         served.served_tables(results),
         details=served.details_table(results),
-        peers=redis_versions(),
+        peers=peer_versions(["Redis"]),
         chart=served.chart(results),
     )
 
@@ -176,7 +188,7 @@ def read_only_processes(options: argparse.Namespace) -> Section:
 
 
 def cluster(options: argparse.Namespace) -> Section:
-    rounds = max(1, options.rounds // 5)
+    rounds = slow_rounds(options)
     results = clusters.measure(
         rounds, options.block_ms / 40, options.documents, kills=2 * rounds, parent=options.dir
     )
@@ -221,9 +233,9 @@ def opening_time(options: argparse.Namespace) -> Section:
 
 
 def restart_with_indexes(options: argparse.Namespace) -> Section:
-    kills, seconds = max(1, options.rounds // 5), options.block_ms * 0.15
-    results = restart.measure(options.stores, options.documents, kills, seconds, options.dir)
-    text = restart.restart_tables(results, options.documents, seconds)
+    rounds, seconds = slow_rounds(options), options.block_ms / 10
+    results = restart.measure(options.stores, options.documents, rounds, seconds, options.dir)
+    text = restart.restart_tables(results, options.documents, rounds, seconds)
     compared = [name for name in restart.PEER_MODULES if name in options.stores]
     return Section(results, text, peers=peer_versions(compared))
 
@@ -260,11 +272,13 @@ def colonyos(options: argparse.Namespace) -> Section:
     )
 
 
+SUMMARIZED = ("peers", "filters")  # the sections that have a table for the README
 SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "peers": peers,
     "ratios": dict_ratios,
     "ycsb": ycsb_workloads,
     "queries": queries,
+    "filters": filtered_calls,
     "calls": everyday_calls,
     "pipelines": pipeline_queries,
     "realistic": realistic_documents,

@@ -5,9 +5,8 @@ of msgpack bytes decodes a document on each read and encodes it on each write. N
 tracks versions, takes locks or writes to disk.
 """
 
-from msgpack import packb, unpackb
-
 from bench.harness.data import Fields, document, document_id
+from bench.harness.packing import pack, unpack
 
 PLAIN, PACKED = "dict of dicts", "dict + msgpack"
 
@@ -20,21 +19,21 @@ def plain_documents(count: int) -> Plain:
 
 
 def packed_documents(count: int) -> Packed:
-    return {document_id(number): packb(document(number)) for number in range(count)}
+    return {document_id(number): pack(document(number)) for number in range(count)}
 
 
 def update_packed(documents: Packed, document_id: str, changes: Fields) -> None:
-    fields = unpackb(documents[document_id])
+    fields = unpack(documents[document_id])
     fields.update(changes)
-    documents[document_id] = packb(fields)
+    documents[document_id] = pack(fields)
 
 
 def swap_packed(documents: Packed, document_id: str, expected: Fields, value: Fields) -> bool:
     """Compare and swap some fields, without the lock that threads would need."""
-    fields = unpackb(documents[document_id])
+    fields = unpack(documents[document_id])
     for name in expected:
         if fields.get(name) != expected[name]:
             return False
     fields.update(value)
-    documents[document_id] = packb(fields)
+    documents[document_id] = pack(fields)
     return True

@@ -34,7 +34,10 @@ class Stores:
 
     def each_mode(self, make_case: Callable[[Any], Case]) -> list[Case]:
         """Return a case for each collection, named after its storage mode."""
-        return [replace(make_case(each), name=mode) for mode, each in self.collections.items()]
+        return [
+            replace(make_case(each), name=mode, background=True)
+            for mode, each in self.collections.items()
+        ]
 
 
 def ids_of(numbers: list[int]) -> list[str]:

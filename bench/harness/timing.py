@@ -1,9 +1,7 @@
 """Interleaved timing of several cases.
 
-Each round runs one block of every case, and ratios are computed within a round, so a temporary
-slowdown of the machine affects both sides. The median over all rounds is reported. Two clocks are
-recorded: wall time, and the CPU time of the calling thread, which excludes other processes and the
-store's background threads.
+Each round runs one block of every case, so a temporary slowdown of the machine affects all of them.
+The median over all rounds is reported. Two clocks are recorded: wall time and CPU time.
 """
 
 import gc
@@ -13,13 +11,15 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
+from bench.harness.background import Background
 from bench.harness.data import Access
 
 # Documents per timed chunk. The arguments are built before each chunk. With a larger one they would
 # drop out of the CPU caches, and the store would be charged for the misses.
 CHUNK = 1_000
+IDLE_BLOCKS = 5  # background work counts as finished after a pause of this many blocks
 
 
 @dataclass
@@ -35,6 +35,16 @@ class Case:
     # Verifies the store after a block, given the last numbers. False aborts the benchmark.
     check: Callable[[list[int]], bool] = lambda numbers: True
     chunk: int = CHUNK
+    # The cases with this flag share the CPU time of the process's other threads.
+    background: bool = False
+
+
+class Block(NamedTuple):
+    """Nanoseconds per document. The CPU time is that of the calling thread."""
+
+    cpu: float
+    wall: float
+    documents: int
 
 
 @dataclass
@@ -46,6 +56,11 @@ class Samples:
 
     def cpu_median(self) -> float:
         return statistics.median(self.cpu)
+
+
+def samples_of(blocks: list[Block], background_ns: float) -> Samples:
+    """*background_ns* is the CPU time of other threads per document."""
+    return Samples([each.cpu + background_ns for each in blocks], [each.wall for each in blocks])
 
 
 class WrongAnswerError(AssertionError):
@@ -65,8 +80,8 @@ def collector_off():
             gc.enable()
 
 
-def run_block(case: Case, block_s: float) -> tuple[float, float]:
-    """Run *case* for *block_s* of CPU time. Return the CPU and wall nanoseconds per document."""
+def run_block(case: Case, block_s: float) -> Block:
+    """Run *case* for *block_s* of CPU time."""
     cpu_ns = wall_ns = count = 0
     limit_ns = block_s * 1e9
     # A block that waits for the disk uses little CPU time, so wall time is limited as well.
@@ -84,20 +99,22 @@ def run_block(case: Case, block_s: float) -> tuple[float, float]:
             raise WrongAnswerError(f"{case.name}: expected {expected!r}, got {answer!r}")
     if not case.check(numbers):
         raise WrongAnswerError(f"{case.name}: a document differs from what was written")
-    return cpu_ns / count, wall_ns / count
+    return Block(cpu_ns / count, wall_ns / count, count)
 
 
 def measure(cases: list[Case], rounds: int, block_s: float) -> dict[str, Samples]:
-    samples = {case.name: Samples() for case in cases}
+    blocks: dict[str, list[Block]] = {case.name: [] for case in cases}
     with collector_off():
         for case in cases:
             run_block(case, block_s)
-        for _ in range(rounds):
-            for case in cases:
-                cpu_ns, wall_ns = run_block(case, block_s)
-                samples[case.name].cpu.append(cpu_ns)
-                samples[case.name].wall.append(wall_ns)
-    return samples
+        background = Background(IDLE_BLOCKS * block_s)
+        for case in cases * rounds:
+            blocks[case.name].append(run_block(case, block_s))
+    documents = sum(it.documents for case in cases if case.background for it in blocks[case.name])
+    share = background.total_ns() / documents if documents else 0
+    return {
+        case.name: samples_of(blocks[case.name], share if case.background else 0) for case in cases
+    }
 
 
 def percentile(values: Iterable[int], share: float) -> int:

@@ -1,23 +1,27 @@
 """Compares the stores of each durability class. All are loaded, and one runs at a time.
 
-A round runs one block of each operation on each store, so all stores see the same conditions.
+A round runs one block on each store, so all stores see the same conditions. The operations run one
+after another, so that background work is charged to the operation that caused it.
 """
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from bench.harness.command import ROOT, Progress
-from bench.harness.timing import percentile
+from bench.harness.timing import IDLE_BLOCKS, Block, Samples, percentile, samples_of
 from bench.peers.interface import DURABILITY, Variant
 
-OPERATIONS = ("get", "put", "new", "batch", "delete")
+# The relative length of each operation's blocks. Writes must last long enough for checkpoints.
+OPERATIONS = {"get": 1, "put": 3, "batch": 3, "new": 1, "delete": 1}
 WARM_UP_BLOCKS = 100  # of reads, so that caches are filled before timing starts
 
 
@@ -52,12 +56,19 @@ class Process:
         self.process.stdout.close()
 
 
+def request_all(processes: dict[str, Process], do: str, **arguments: Any) -> dict[str, Any]:
+    """Make a request that is not timed, in several processes at once."""
+    with ThreadPoolExecutor(os.cpu_count()) as threads:
+        replies = threads.map(lambda each: each.request(do, **arguments), processes.values())
+        return dict(zip(processes, replies))
+
+
 @dataclass
 class Outcome:
-    """The measurements of one variant. Times are wall nanoseconds per document."""
+    """The measurements of one variant. Times are nanoseconds per document."""
 
     loaded: dict[str, Any] = field(default_factory=dict)
-    blocks: dict[str, list[float]] = field(default_factory=lambda: {o: [] for o in OPERATIONS})
+    samples: dict[str, Samples] = field(default_factory=dict)  # by operation
     latencies: dict[str, list[int]] = field(default_factory=lambda: {"get": [], "put": []})
 
     def p99(self, operation: str) -> int:
@@ -75,14 +86,15 @@ def loaded(
     """Start and load the variants of a class. Yield each one's process and loading statistics."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).absolute()
-        stores = {}
-        for number, (key, variant) in enumerate(variants.items()):
-            if variant.durability == durability:
-                progress(f"loading {key}")
-                process = stack.enter_context(Process(key, folder / str(number)))
-                stores[key] = (process, process.request("load", count=count))
-        yield stores
-        for process, _ in stores.values():
+        processes = {
+            key: stack.enter_context(Process(key, folder / str(number)))
+            for number, (key, variant) in enumerate(variants.items())
+            if variant.durability == durability
+        }
+        progress(f"loading the stores of the class {durability}")
+        sizes = request_all(processes, "load", count=count)
+        yield {key: (process, sizes[key]) for key, process in processes.items()}
+        for process in processes.values():
             process.request("stop")
 
 
@@ -93,6 +105,20 @@ def each_class(
     for durability in DURABILITY:
         with loaded(variants, durability, count, parent, progress) as stores:
             yield durability, stores
+
+
+def measure_operation(
+    processes: dict[str, Process], operation: str, rounds: int, block_s: float
+) -> dict[str, Samples]:
+    blocks: dict[str, list[Block]] = {key: [] for key in processes}
+    request_all(processes, "start_background", idle_s=IDLE_BLOCKS * block_s)
+    for key, process in rounds * list(processes.items()):
+        reply = process.request("block", case=operation, seconds=OPERATIONS[operation] * block_s)
+        blocks[key].append(Block(*reply))
+    return {
+        key: samples_of(blocks[key], total / sum(each.documents for each in blocks[key]))
+        for key, total in request_all(processes, "background_ns").items()
+    }
 
 
 def compare(
@@ -106,15 +132,13 @@ def compare(
     outcomes = {}
     for durability, stores in each_class(variants, count, parent, progress):
         outcomes |= {key: Outcome(sizes) for key, (_, sizes) in stores.items()}
-        for process, _ in stores.values():
-            process.request("block", case="get", seconds=WARM_UP_BLOCKS * block_s)
-        for number in range(rounds):
-            progress(f"peers, {durability}: round {number + 1} of {rounds}")
-            for operation in OPERATIONS:
-                for key, (process, _) in stores.items():
-                    block = process.request("block", case=operation, seconds=block_s)
-                    outcomes[key].blocks[operation].append(block["wall"])
-            for key, (process, _) in stores.items():
-                for operation, nanoseconds in process.request("latency").items():
-                    outcomes[key].latencies[operation] += nanoseconds
+        processes = {key: process for key, (process, _) in stores.items()}
+        request_all(processes, "block", case="get", seconds=WARM_UP_BLOCKS * block_s)
+        for operation in OPERATIONS:
+            progress(f"peers, {durability}: {operation}")
+            for key, samples in measure_operation(processes, operation, rounds, block_s).items():
+                outcomes[key].samples[operation] = samples
+        for key, process in rounds * list(processes.items()):
+            for operation, nanoseconds in process.request("latency").items():
+                outcomes[key].latencies[operation] += nanoseconds
     return outcomes

@@ -6,6 +6,7 @@ from pathlib import Path
 import msgpack
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import PackedPeer, Variant
 
 
@@ -69,23 +70,23 @@ class DictOfPacked(PackedPeer):
 
     def get(self, id: str) -> Fields | None:
         packed = self.documents.get(id)
-        return None if packed is None else msgpack.unpackb(packed)
+        return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
-        packed = msgpack.packb(fields)
+        packed = pack(fields)
         if self.file is not None:
-            self._append(msgpack.packb((id, packed)))
+            self._append(pack((id, packed)))
         self.documents[id] = packed
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
-        packed_pairs = [(id, msgpack.packb(fields)) for id, fields in pairs]
+        packed_pairs = [(id, pack(fields)) for id, fields in pairs]
         if self.file is not None:
-            self._append(b"".join(map(msgpack.packb, packed_pairs)))
+            self._append(b"".join(map(pack, packed_pairs)))
         self.documents.update(packed_pairs)
 
     def delete(self, id: str) -> None:
         if self.file is not None:
-            self._append(msgpack.packb((id, None)))
+            self._append(pack((id, None)))
         del self.documents[id]
 
     def _append(self, frames: bytes) -> None:

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import diskcache
-import msgpack
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 
 PAGE = 4096  # bytes, SQLite's default
@@ -19,6 +19,7 @@ class Diskcache(PackedPeer):
             eviction_policy="none",
             cull_limit=0,
             sqlite_cache_size=(CACHE_MB << 20) // PAGE,
+            sqlite_locking_mode="exclusive",
             sqlite_journal_mode="wal",
             sqlite_synchronous=SYNCHRONOUS[synchronous],
         )
@@ -26,15 +27,15 @@ class Diskcache(PackedPeer):
 
     def get(self, id: str) -> Fields | None:
         packed = self.find(id)
-        return None if packed is None else msgpack.unpackb(packed)
+        return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
-        self.set(id, msgpack.packb(fields))
+        self.set(id, pack(fields))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
         with self.cache.transact():
             for id, fields in pairs:
-                self.set(id, msgpack.packb(fields))
+                self.set(id, pack(fields))
 
     def delete(self, id: str) -> None:
         self.cache.delete(id)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -57,8 +58,9 @@ class PackedPeer:
     get: Callable[[str], Any]
     put: Callable[[str, Fields], None]
 
-    def read(self, id: str) -> Fields:
-        return self.get(id)
+    @cached_property
+    def read(self) -> Callable[[str], Fields]:
+        return self.get  # a wrapper would add a call to each read
 
     def update(self, id: str, changes: Fields) -> None:
         fields = self.get(id)

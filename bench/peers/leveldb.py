@@ -3,10 +3,10 @@
 from itertools import islice
 from pathlib import Path
 
-import msgpack
 import plyvel
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 
 BLOOM_BITS = 10
@@ -29,22 +29,22 @@ class LevelDb(PackedPeer):
 
     def get(self, id: str) -> Fields | None:
         packed = self.find(id.encode())
-        return None if packed is None else msgpack.unpackb(packed)
+        return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
-        self.set(id.encode(), msgpack.packb(fields), sync=self.sync)
+        self.set(id.encode(), pack(fields), sync=self.sync)
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
         with self.database.write_batch(sync=self.sync) as batch:
             for id, fields in pairs:
-                batch.put(id.encode(), msgpack.packb(fields))
+                batch.put(id.encode(), pack(fields))
 
     def delete(self, id: str) -> None:
         self.database.delete(id.encode(), sync=self.sync)
 
     def scan(self, start: str, limit: int) -> list[Fields]:
         with self.database.iterator(start=start.encode(), include_key=False) as found:
-            return [msgpack.unpackb(packed) for packed in islice(found, limit)]
+            return [unpack(packed) for packed in islice(found, limit)]
 
     def count(self) -> int:
         with self.database.iterator(include_value=False) as keys:

@@ -4,9 +4,9 @@ from itertools import islice
 from pathlib import Path
 
 import lmdb
-import msgpack
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import PackedPeer, Variant
 
 MAP_SIZE = 16 << 30
@@ -14,24 +14,25 @@ MAP_SIZE = 16 << 30
 
 class Lmdb(PackedPeer):
     def __init__(self, directory: Path, sync: bool) -> None:
-        self.environment = lmdb.open(str(directory), map_size=MAP_SIZE, sync=sync)
+        # A writable map makes commits faster without fsync, but slower with it.
+        self.environment = lmdb.open(
+            str(directory), map_size=MAP_SIZE, sync=sync, writemap=not sync
+        )
         self.begin = self.environment.begin
 
     def get(self, id: str) -> Fields | None:
         # One transaction per read, so that it sees the latest write. The binding reuses them.
         with self.begin(buffers=True) as transaction:
             packed = transaction.get(id.encode())
-            return None if packed is None else msgpack.unpackb(packed)
+            return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
         with self.begin(write=True) as transaction:
-            transaction.put(id.encode(), msgpack.packb(fields))
+            transaction.put(id.encode(), pack(fields))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
         with self.begin(write=True) as transaction:
-            put = transaction.put
-            for id, fields in pairs:
-                put(id.encode(), msgpack.packb(fields))
+            transaction.cursor().putmulti([(id.encode(), pack(fields)) for id, fields in pairs])
 
     def delete(self, id: str) -> None:
         with self.begin(write=True) as transaction:
@@ -41,7 +42,7 @@ class Lmdb(PackedPeer):
         with self.begin(buffers=True) as transaction, transaction.cursor() as cursor:
             cursor.set_range(start.encode())
             found = islice(cursor.iternext(keys=False), limit)
-            return [msgpack.unpackb(packed) for packed in found]
+            return [unpack(packed) for packed in found]
 
     def count(self) -> int:
         return self.environment.stat()["entries"]

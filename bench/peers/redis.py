@@ -7,15 +7,15 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
-import msgpack
-import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
+import hiredis
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import PackedPeer, Variant
+from bench.peers.redis_client import Client
 
 SERVER = "redis-server"
 START_S = 120  # includes replaying a large log
@@ -50,19 +50,16 @@ class Redis(PackedPeer):
             except BaseException:
                 self._stop(self.server.kill)
                 raise
-        self.find, self.put_packed = self.client.get, self.client.set
+        self.call = self.client.call
 
-    def _connect(self, socket: str, deadline: float) -> redis.Redis:
+    def _connect(self, socket: str, deadline: float) -> Client:
         """Poll until the server responds. It has no readiness signal to wait for."""
-        no_retry = Retry(NoBackoff(), 0)
         while True:
             try:
-                client = redis.Redis(
-                    unix_socket_path=socket, single_connection_client=True, retry=no_retry
-                )
-                client.ping()
-                return client
-            except redis.exceptions.ConnectionError:  # not listening yet, or still loading
+                with closing(Client(socket)) as probe:
+                    probe.call("PING")
+                return Client(socket)
+            except (OSError, hiredis.ReplyError):  # not listening yet, or still loading
                 if self.server.poll() is not None or time.monotonic() > deadline:
                     raise
                 time.sleep(0.001)
@@ -72,20 +69,20 @@ class Redis(PackedPeer):
         self.server.wait()
 
     def get(self, id: str) -> Fields | None:
-        packed = self.find(id)
-        return None if packed is None else msgpack.unpackb(packed)
+        packed = self.call("GET", id)
+        return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
-        self.put_packed(id, msgpack.packb(fields))
+        self.call("SET", id, pack(fields))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
-        self.client.mset({id: msgpack.packb(fields) for id, fields in pairs})
+        self.call("MSET", *[each for id, fields in pairs for each in (id, pack(fields))])
 
     def delete(self, id: str) -> None:
-        self.client.delete(id)
+        self.call("DEL", id)
 
     def count(self) -> int:
-        return self.client.dbsize()
+        return self.call("DBSIZE")
 
     def close(self) -> None:
         self.client.close()

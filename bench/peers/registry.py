@@ -24,7 +24,7 @@ PACKAGES = {
     "LMDB": "lmdb",
     "RocksDB": "rocksdict",
     "LevelDB": "plyvel",
-    "Redis": "redis",
+    "Redis": "hiredis",
     "diskcache": "diskcache",
 }
 

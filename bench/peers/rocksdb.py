@@ -4,10 +4,7 @@ from collections.abc import Callable
 from itertools import islice
 from pathlib import Path
 
-import msgpack
 from rocksdict import (
-    BlockBasedOptions,
-    Cache,
     DBCompressionType,
     Options,
     Rdict,
@@ -16,9 +13,8 @@ from rocksdict import (
 )
 
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
-
-BLOOM_BITS = 10
 
 
 class RocksDb(PackedPeer):
@@ -32,25 +28,22 @@ class RocksDb(PackedPeer):
 
     @staticmethod
     def _options() -> Options:
-        blocks = BlockBasedOptions()
-        blocks.set_block_cache(Cache(CACHE_MB << 20))
-        blocks.set_bloom_filter(BLOOM_BITS, False)
         options = Options(raw_mode=True)
-        options.set_block_based_table_factory(blocks)
+        options.optimize_for_point_lookup(CACHE_MB)  # block cache, Bloom filters, hash index
         options.set_compression_type(DBCompressionType.none())
         return options
 
     def get(self, id: str) -> Fields | None:
         packed = self.find(id.encode())
-        return None if packed is None else msgpack.unpackb(packed)
+        return None if packed is None else unpack(packed)
 
     def put(self, id: str, fields: Fields) -> None:
-        self.set(id.encode(), msgpack.packb(fields))
+        self.set(id.encode(), pack(fields))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
         batch = WriteBatch(raw_mode=True)
         for id, fields in pairs:
-            batch[id.encode()] = msgpack.packb(fields)
+            batch[id.encode()] = pack(fields)
         self.database.write(batch)
 
     def delete(self, id: str) -> None:
@@ -58,7 +51,7 @@ class RocksDb(PackedPeer):
 
     def scan(self, start: str, limit: int) -> list[Fields]:
         found = islice(self.database.values(from_key=start.encode()), limit)
-        return [msgpack.unpackb(packed) for packed in found]
+        return [unpack(packed) for packed in found]
 
     def count(self) -> int:
         return sum(1 for _ in self.database.keys())

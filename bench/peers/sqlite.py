@@ -3,9 +3,8 @@
 import sqlite3
 from pathlib import Path
 
-import msgpack
-
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
 
 GET = "SELECT data FROM documents WHERE id = ?"
@@ -14,39 +13,48 @@ DELETE = "DELETE FROM documents WHERE id = ?"
 SCAN = "SELECT data FROM documents WHERE id >= ? ORDER BY id LIMIT ?"
 
 
+def connect(
+    path: Path | str, synchronous: str = "OFF", cache_mb: int = CACHE_MB
+) -> sqlite3.Connection:
+    """Open a database that one process owns, as it does a VelocityDB directory."""
+    # isolation_level=None: a statement is its own transaction, unless BEGIN opens one.
+    connection = sqlite3.connect(path, isolation_level=None)
+    connection.executescript(
+        "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
+        f"PRAGMA synchronous = {synchronous}; PRAGMA cache_size = -{cache_mb * 1024}"
+    )
+    levels = ("OFF", "NORMAL", "FULL", "EXTRA")
+    in_force = levels[connection.execute("PRAGMA synchronous").fetchone()[0]]
+    if in_force != synchronous:
+        raise RuntimeError(f"SQLite must use synchronous={synchronous}, got {in_force}")
+    return connection
+
+
 class Sqlite(PackedPeer):
     def __init__(self, path: str, synchronous: str) -> None:
-        # isolation_level=None: a statement is its own transaction, unless BEGIN opens one.
-        self.connection = sqlite3.connect(path, isolation_level=None)
-        self.execute = self.connection.execute
-        self.execute("PRAGMA journal_mode = WAL")
-        self.execute(f"PRAGMA synchronous = {synchronous}")
-        self.execute(f"PRAGMA cache_size = -{CACHE_MB * 1024}")
-        levels = ("OFF", "NORMAL", "FULL", "EXTRA")
-        in_force = levels[self.execute("PRAGMA synchronous").fetchone()[0]]
-        if in_force != synchronous:
-            raise RuntimeError(f"SQLite must use synchronous={synchronous}, got {in_force}")
+        self.connection = connect(path, synchronous)
+        self.execute = self.connection.cursor().execute
         self.execute(
             "CREATE TABLE IF NOT EXISTS documents (id TEXT PRIMARY KEY, data BLOB) WITHOUT ROWID"
         )
 
     def get(self, id: str) -> Fields | None:
         row = self.execute(GET, (id,)).fetchone()
-        return None if row is None else msgpack.unpackb(row[0])
+        return None if row is None else unpack(row[0])
 
     def put(self, id: str, fields: Fields) -> None:
-        self.execute(PUT, (id, msgpack.packb(fields)))
+        self.execute(PUT, (id, pack(fields)))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
         self.execute("BEGIN IMMEDIATE")
-        self.connection.executemany(PUT, ((id, msgpack.packb(fields)) for id, fields in pairs))
+        self.connection.executemany(PUT, ((id, pack(fields)) for id, fields in pairs))
         self.execute("COMMIT")
 
     def delete(self, id: str) -> None:
         self.execute(DELETE, (id,))
 
     def scan(self, start: str, limit: int) -> list[Fields]:
-        return [msgpack.unpackb(packed) for (packed,) in self.execute(SCAN, (start, limit))]
+        return [unpack(packed) for (packed,) in self.execute(SCAN, (start, limit))]
 
     def count(self) -> int:
         return self.execute("SELECT count(*) FROM documents").fetchone()[0]

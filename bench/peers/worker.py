@@ -14,10 +14,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from bench.harness.background import Background
 from bench.harness.data import Fields, Fresh, Uniform, document, document_id, pairs
+from bench.harness.processes import tree_cpu_ns
 from bench.harness.rows import BATCH, ages_of, batches_of, ids_of
 from bench.harness.sizes import disk_bytes, private_bytes_with_children
-from bench.harness.timing import Case, WrongAnswerError, collector_off, run_block
+from bench.harness.timing import Block, Case, WrongAnswerError, collector_off, run_block
 from bench.peers.interface import Peer
 from bench.peers.mix import Mix
 from bench.peers.registry import VARIANTS
@@ -43,9 +45,7 @@ class Worker:
         self.cases: dict[str, Case] = {}
 
     def load(self, count: int) -> dict[str, Any]:
-        start = time.perf_counter()
         load(self.peer, count)
-        seconds = time.perf_counter() - start
         if self.synced:
             # Each put may wait milliseconds for the disk, so check the clock more often.
             self.chunk = max(10, min(100, count // 100))
@@ -57,7 +57,7 @@ class Worker:
             "delete": self.deleting(count),
         }
         self.ycsb = Mix(self.peer, count)
-        return {"seconds": seconds, **self.sizes()}
+        return self.sizes()
 
     def sizes(self) -> dict[str, int]:
         return {
@@ -90,10 +90,10 @@ class Worker:
         return batches_of(self.prepare(numbers))
 
     def read(self, ids: list[str]) -> int:
-        get = self.peer.get
+        read = self.peer.read
         total = 0
         for id in ids:
-            total += get(id)["age"]
+            total += read(id)["age"]
         return total
 
     def write(self, pairs: list[tuple[str, Fields]]) -> int:
@@ -117,19 +117,25 @@ class Worker:
         found = self.peer.get(document_id(numbers[-1]))
         return same(found, document(numbers[-1], self.revision))
 
-    def block(self, case: str, seconds: float) -> dict[str, float]:
+    def block(self, case: str, seconds: float) -> Block:
         with collector_off():
-            cpu_ns, wall_ns = run_block(self.cases[case], seconds)
-        return {"cpu": cpu_ns, "wall": wall_ns}
+            return run_block(self.cases[case], seconds)
+
+    def start_background(self, idle_s: float) -> None:
+        """Start to count the CPU time of the store's other threads, and of its server."""
+        self.background = Background(idle_s, lambda: tree_cpu_ns([os.getpid()]))
+
+    def background_ns(self) -> int:
+        return self.background.total_ns()
 
     def latency(self) -> dict[str, list[int]]:
         """Return the wall nanoseconds of individual calls, including about 50 for the clock."""
-        get, put, clock = self.peer.get, self.peer.put, time.perf_counter_ns
+        read, put, clock = self.peer.read, self.peer.put, time.perf_counter_ns
         gets, puts = [], []
         with collector_off():
             for id in ids_of(self.cases["get"].access.take(1_000)):
                 start = clock()
-                get(id)["age"]
+                read(id)["age"]
                 gets.append(clock() - start)
             for id, fields in self.prepare(self.cases["put"].access.take(self.chunk)):
                 start = clock()

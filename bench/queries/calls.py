@@ -1,4 +1,4 @@
-"""Queries that use an index."""
+"""Queries that use an index. Both stores return each document as a dict."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -7,7 +7,7 @@ from typing import Any
 from bench.harness.data import STATES, Uniform, document_id
 from bench.harness.tables import VELOCITY
 from bench.harness.timing import Case
-from bench.queries.documents import age_of, email_of, extract, priority_of
+from bench.queries.documents import age_of, email_of, priority_of
 from bench.queries.rows import Datasets, Work, loop
 
 LIMIT = 10
@@ -16,13 +16,13 @@ BY_ID, SMALL = "`get` by id", "A tenth of the documents"
 
 def find_one(data: Datasets) -> Work:
     def ours(email: str) -> int:
-        return int(data.users.find_one({"email": email})["age"])
+        return int(data.users.find_one({"email": email}).to_dict()["age"])
 
     def get(id: str) -> int:
-        return int(data.users.get(id)["age"])
+        return int(data.users.get(id).to_dict()["age"])
 
     def theirs(email: str) -> int:
-        [found] = data.sqlite.documents(f"WHERE {extract('email')} = ?", email)
+        [found] = data.sqlite.documents("WHERE email = ?", email)
         return int(found["age"])
 
     cases = [
@@ -36,12 +36,14 @@ def find_one(data: Datasets) -> Work:
 def equality(data: Datasets) -> Work:
     def ours(collection: Any) -> Callable[[int], int]:
         def act(age: int) -> int:
-            return sum(found["age"] for found in collection.find({"age": age}, limit=LIMIT))
+            return sum(
+                found.to_dict()["age"] for found in collection.find({"age": age}, limit=LIMIT)
+            )
 
         return act
 
     def theirs(age: int) -> int:
-        rest = f"WHERE {extract('age')} = ? LIMIT {LIMIT}"
+        rest = f"WHERE age = ? LIMIT {LIMIT}"
         return sum(found["age"] for found in data.sqlite.documents(rest, age))
 
     def case(name: str, act: Callable[[int], int]) -> Case:
@@ -63,16 +65,13 @@ def sorted_range(data: Datasets) -> Work:
     def ours(collection: Any) -> Callable[[str, int], int]:
         def act(state: str, low: int) -> int:
             query = {"state": state, "priority": {"$gte": low}}
-            found = collection.find(query, sort="priority", limit=LIMIT)
+            found = [it.to_dict() for it in collection.find(query, sort="priority", limit=LIMIT)]
             return sum(each["state"] == state and each["priority"] >= low for each in found)
 
         return act
 
     def theirs(state: str, low: int) -> int:
-        rest = (
-            f"WHERE {extract('state')} = ? AND {extract('priority')} >= ? "
-            f"ORDER BY {extract('priority')} LIMIT {LIMIT}"
-        )
+        rest = f"WHERE state = ? AND priority >= ? ORDER BY priority LIMIT {LIMIT}"
         found = data.sqlite.documents(rest, state, low)
         return sum(each["state"] == state and each["priority"] >= low for each in found)
 
@@ -97,7 +96,7 @@ def counting(data: Datasets) -> Work:
         return int(data.users.count({"age": {"$gte": age, "$lt": age + 1}}))
 
     def theirs(age: int) -> int:
-        return data.sqlite.count(f"{extract('age')} >= ? AND {extract('age')} < ?", age, age + 1)
+        return data.sqlite.count("age >= ? AND age < ?", age, age + 1)
 
     def case(name: str, act: Callable[[int], int]) -> Case:
         return loop(

@@ -1,11 +1,10 @@
 """The documents of the query benchmark, and the peers that store them.
 
 A document has the five fields of data.py, with values that suit the queries. `age` has 100 values,
-so each matches 1% of the documents. `priority` is nearly unique and unordered. SQLite acts as a
-document store: it holds JSON text, and its results are decoded. DuckDB holds the rows as columns.
+so each matches 1% of the documents. `priority` is nearly unique and unordered. SQLite and DuckDB
+have a typed column for each field.
 """
 
-import json
 import sqlite3
 from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
@@ -47,33 +46,36 @@ def people(numbers: Iterable[int]) -> Iterator[tuple[str, Fields]]:
     return ((document_id(number), person(number)) for number in numbers)
 
 
-def extract(path: str) -> str:
-    return f"json_extract(data, '$.{path}')"
-
-
 class Sqlite:
-    """SQLite in memory, with indexes on json_extract expressions."""
+    """SQLite in memory, with typed columns."""
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, indexes: Iterable[tuple[str, ...]] = INDEXES) -> None:
         self.connection = sqlite3.connect(":memory:", isolation_level=None)
-        self.execute = self.connection.execute
-        # In a WITHOUT ROWID table, counting by an expression index is 25 times slower.
-        self.execute("CREATE TABLE documents (id TEXT PRIMARY KEY, data TEXT)")
+        self.execute = self.connection.cursor().execute
+        self.execute(
+            "CREATE TABLE documents (id TEXT PRIMARY KEY,"
+            " name TEXT, age INTEGER, email TEXT, state TEXT, priority INTEGER)"
+        )
         self.execute("BEGIN")
         self.connection.executemany(
-            "INSERT INTO documents VALUES (?, ?)",
-            ((id, json.dumps(fields)) for id, fields in people(range(count))),
+            "INSERT INTO documents VALUES (?, ?, ?, ?, ?, ?)",
+            ((id, *fields.values()) for id, fields in people(range(count))),
         )
         self.execute("COMMIT")
-        for paths in INDEXES:
+        for paths in indexes:
             unique = "UNIQUE" if paths == ("email",) else ""
-            columns = ", ".join(map(extract, paths))
+            columns = ", ".join(paths)
             self.execute(f"CREATE {unique} INDEX by_{'_'.join(paths)} ON documents ({columns})")
         self.execute("ANALYZE")
 
     def documents(self, rest: str, *values: Any) -> list[Fields]:
-        rows = self.execute(f"SELECT data FROM documents {rest}", values)
-        return [json.loads(data) for (data,) in rows]
+        rows = self.execute(
+            f"SELECT name, age, email, state, priority FROM documents {rest}", values
+        )
+        return [
+            {"name": name, "age": age, "email": email, "state": state, "priority": priority}
+            for name, age, email, state, priority in rows
+        ]
 
     def count(self, condition: str, *values: Any) -> int:
         rows = self.execute(f"SELECT count(*) FROM documents WHERE {condition}", values)

@@ -5,7 +5,7 @@ from importlib.util import find_spec
 from random import randrange
 
 from bench.harness.timing import Case
-from bench.queries.documents import AGES, age_of, extract, people, person, priority_of
+from bench.queries.documents import AGES, age_of, people, person, priority_of
 from bench.queries.rows import Datasets, Work, full_scan
 
 FIRST, CACHED, CHANGED = "First read", "Cached", "1% changed"
@@ -46,9 +46,7 @@ def scan(data: Datasets) -> Work:
 
     def theirs() -> int:
         # The unary + prevents SQLite from using its indexes.
-        return data.sqlite.count(
-            f"+{extract('age')} >= ? AND +{extract('state')} = ?", bound, "waiting"
-        )
+        return data.sqlite.count("+age >= ? AND +state = ?", bound, "waiting")
 
     cases = [
         *cache_states(data, ours, expected),

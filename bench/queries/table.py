@@ -1,7 +1,7 @@
 """The tables and the chart of the query benchmark."""
 
 from bench.harness.charts import Chart
-from bench.harness.tables import VELOCITY, quotient, latency_cell, table
+from bench.harness.tables import VELOCITY, latency_cell, quotient, table
 from bench.queries.calls import BY_ID, SMALL
 from bench.queries.measure import Results
 from bench.queries.scans import CACHED, CHANGED, FIRST
@@ -48,7 +48,8 @@ def writes_table(results: Results) -> str:
         for title, samples in results.writes.items()
     ]
     head = ["Write", UNINDEXED, INDEXED]
-    return f"**Index maintenance, CPU time in µs per call**\n\n{table(head, rows)}"
+    caption = "**Index maintenance, CPU time of the calling thread in µs per call**"
+    return f"{caption}\n\n{table(head, rows)}"
 
 
 def query_tables(results: Results) -> str:

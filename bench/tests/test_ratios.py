@@ -1,5 +1,7 @@
 """Every ratio is the quotient of two printed figures."""
 
+import re
+
 import pytest
 
 from bench.harness.command import ROOT
@@ -13,8 +15,7 @@ PAGES = ["README.md", "docs/operations/benchmarks.md", "docs/sharding.md", "docs
 def test_published_ratios_can_be_recomputed(name: str) -> None:
     text = (ROOT / name).read_text(encoding="utf-8")
     assert wrong_ratios(text) == []
-    in_tables = sum(line.count("×") for line in text.splitlines() if line.startswith("|"))
-    assert len(list(ratios(text))) == in_tables > 0
+    assert len(list(ratios(text))) == len(re.findall(r"\d×(?:\)|, \d| \|)", text)) > 0
 
 
 @pytest.mark.parametrize("title, right, wrong", [("put", "0.91", "1.1"), ("Puts/s", "1.1", "0.91")])

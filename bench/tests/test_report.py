@@ -5,18 +5,18 @@ import re
 
 import pytest
 
-from bench.tests.printed import wrong_ratios
 from bench import page, report
 from bench.harness.baselines import plain_documents
 from bench.harness.data import Uniform
 from bench.harness.timing import WrongAnswerError, run_block
 from bench.peers.registry import UNAVAILABLE, variants_of
+from bench.tests.printed import wrong_ratios
 from bench.workloads.cluster import mongodb
 from bench.workloads.documents.reads import plain_read
 from bench.workloads.frameworks.catalog import FRAMEWORKS
 
 SMALL = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5"]
-README = "before\n<!-- bench:start -->\nold\n<!-- bench:end -->\nafter\n"
+README = "\n".join(["before", *page.marks("peers"), *page.marks("filters"), "after"])
 
 # Text that each section must print, in addition to its variants.
 EXPECTED = {
@@ -30,9 +30,20 @@ EXPECTED = {
         "| Write | No index | Two indexes |",
         "| state, priority | before loading |",
     ],
-    "calls": ["| `$push`, 2.5 KB | Flat `update` |", "| A client's `await get`, 32 tasks |"],
+    "filters": ["| `update_where`, one match by index |", "| `$in` of three by index |"],
+    "calls": [
+        "| Typed `put`, dataclass |",
+        "| Queue `claim`, `done` |",
+        "| `$push`, 2.5 KB | Flat `update` |",
+        "| A client's `await get`, 32 tasks |",
+    ],
     "pipelines": ["| `$lookup`, `$group` |", "| `count` by `$regex` |"],
-    "realistic": ["| Operation | VelocityDB | SQLite |", "| Find ten by index, two fields |"],
+    "realistic": [
+        "256 MB of cache",
+        " 1 MB of cache",
+        "| Operation | VelocityDB | SQLite |",
+        "| Find ten by index, two fields |",
+    ],
     "disk": ["after loading and `compact()` |", "| One `update` with `sync_writes`, in µs |"],
     "claims": ["| Threads | ops/s | p50 | p99 |", "| 8 | "],
     "queue": [
@@ -57,7 +68,8 @@ EXPECTED = {
         "| Writes/s, 256 threads |",
         "| `quorum` reads/s on a follower, ",
         "tied sort keys |",
-        "| Plain TCP | TLS | Ratio |",
+        "| TLS | Plain TCP | Ratio |",
+        "| `db.queue` claims/s, ",
         "| Failover: ",
     ],
     "mongodb": ["| `compare_and_swap` |", "unordered `insert_many`", "A scan peaks at"],
@@ -69,7 +81,12 @@ EXPECTED = {
         "| Empty database, closed | persistent |",
     ],
     "opening": ["After `kill -9`"],
-    "restart": ["| Open after kill, p50 |", "| VelocityDB `persistent` |", "| SQLite |"],
+    "restart": [
+        "loaded / compacted",
+        "| Open after kill, p50 |",
+        "| VelocityDB `persistent` |",
+        "| SQLite |",
+    ],
     "cache": ["| Hits, Zipf 0.99 |", "| VelocityDB |"],
     "columns": ["**Columnar export"],
     "colonyos": ["| Find ten waiting |", "| Assign, 8 workers, p99 |", "| Long / short |"],
@@ -118,6 +135,15 @@ def test_summary_names_the_storage_mode_of_each_row(tmp_path):
     assert head == ["Operation", "Storage mode", "VelocityDB", "SQLite"]
     assert [row[1] for row in rows] == [*3 * ["`persistent`, no fsync"], "`persistent`, with fsync"]
     assert all("×" in theirs and "×" not in ours for *_, ours, theirs in rows)
+
+
+def test_summary_repeats_rows_of_the_page(tmp_path, capsys):
+    readme = tmp_path / "README.md"
+    readme.write_text(README)
+    assert report.main([*SMALL, "--only", "filters", "--summary", str(readme)]) == 0
+    table, _ = page.read_block(readme, "filters").split("\n\n")
+    assert "| `update_where`" in table
+    assert set(table.splitlines()) <= set(capsys.readouterr().out.splitlines())
 
 
 @pytest.mark.parametrize(

@@ -55,7 +55,12 @@ def velocity_cache(memory: str, stack: ExitStack) -> Any:
 def caches(entries: int, memory: str, stack: ExitStack) -> Iterator[tuple[str, Cache]]:
     """Yield an empty cache of each installed library."""
     cache = velocity_cache(memory, stack)
-    yield VELOCITY, Cache(cache.get, cache.put)
+
+    def get(id: str) -> Any:
+        found = cache.get(id)
+        return None if found is None else found.to_dict()
+
+    yield VELOCITY, Cache(get, cache.put)
     if find_spec("cachetools"):
         import cachetools
 

@@ -4,7 +4,7 @@ from collections import defaultdict
 from typing import Any, NamedTuple
 
 from bench.harness.command import progress
-from bench.harness.tables import quotient, latency_cell, table, throughput_cell
+from bench.harness.tables import latency_cell, quotient, table, throughput_cell
 from bench.harness.timing import WrongAnswerError
 from bench.workloads.cluster.cluster_load import IDS
 from bench.workloads.cluster.nodes import CALLS, P50, RATE, Nodes, Process

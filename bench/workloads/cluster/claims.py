@@ -99,11 +99,11 @@ def measure(
 
 
 def claims_table(results: Rounds) -> str:
-    rows = []
+    rows, (first, *others) = [], next(iter(results.values()))
     for title, rates in results.items():
-        ours, *others = rates.values()
-        rows.append([title, throughput_cell(ours), *(throughput_cell(it, ours) for it in others)])
-    return table(["Workload", *next(iter(results.values()))], rows)
+        cells = (throughput_cell(rates[it], rates[first]) if it in rates else "" for it in others)
+        rows.append([title, throughput_cell(rates[first]), *cells])
+    return table(["Workload", first, *others], rows)
 
 
 def main(arguments: list[str] | None = None) -> None:

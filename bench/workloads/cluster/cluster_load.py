@@ -34,6 +34,7 @@ IDS = [document_id(n) for n in range(COUNT)]
 AGES = [age_of(n) for n in range(COUNT)]
 DOCUMENTS = [document(n) for n in range(COUNT)]
 WAITING, ORDER = {"state": "waiting"}, ["priority"]  # of claims
+QUEUE = "queue"
 TIMEOUT_S = 30
 
 
@@ -114,6 +115,18 @@ def claim(jobs: Any, name: str, concurrency: int, seconds: float) -> list[str]:
         return [id for mine in threads.map(loop, range(concurrency)) for id in mine]
 
 
+def queue_step(queue: Any, held: list[Any], step: str, concurrency: int, count: int) -> list[str]:
+    """Put, claim or finish *count* jobs, and return their ids. *held* has the claimed jobs."""
+    with ThreadPoolExecutor(concurrency) as threads:
+        if step == "put":
+            return list(threads.map(queue.put, count * [bytes(100)]))
+        if step == "claim":
+            held[:] = threads.map(lambda _: queue.claim(wait=TIMEOUT_S), range(count))
+            return [job.id for job in held]
+        finished = threads.map(lambda job: job.done(), held)
+        return [job.id for job, done in zip(held, finished) if done]
+
+
 async def load_of_tasks(
     db: Any, operation: str, concurrency: int, seconds: float
 ) -> tuple[float, ...]:
@@ -159,7 +172,7 @@ def compute(ended: threading.Event) -> None:
 def main() -> None:
     idle = threading.Event()
     with opened(*sys.argv[1:]) as db:
-        awaited = None
+        awaited, held = None, []
         print("ready", flush=True)
         for line in sys.stdin:
             operation, *rest = line.split()
@@ -173,6 +186,9 @@ def main() -> None:
                 print(
                     "claimed", *claim(db[jobs], name, int(concurrency), float(seconds)), flush=True
                 )
+            elif operation == "queue":
+                ids = queue_step(db.queue(QUEUE), held, rest[0], int(rest[1]), int(rest[2]))
+                print("jobs", *ids, flush=True)
             elif operation == "busy":
                 threading.Thread(target=compute, args=(idle,), daemon=True).start()
             elif operation == "idle":

@@ -21,7 +21,7 @@ from bench.harness.command import add_rounds, add_seconds, parser_for, progress,
 from bench.harness.data import document_id
 from bench.harness.tables import VELOCITY, counted, table
 from bench.harness.timing import percentile
-from bench.workloads.cluster import calls, claims
+from bench.workloads.cluster import calls, claims, job_queue
 from bench.workloads.cluster.calls import Rounds
 from bench.workloads.cluster.cluster_load import COUNT, IDS
 from bench.workloads.cluster.nodes import (
@@ -209,6 +209,7 @@ def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | 
             etcd = start_etcd(folder, others, certificates) if has_etcd() else None
             compared = calls.compare_with_etcd(nodes, etcd, rounds, seconds)
             claimed = claims.measure({calls.EMBEDDED: nodes}, etcd, rounds, seconds)
+            claimed |= job_queue.measure(nodes, etcd, rounds, seconds)
         with ExitStack() as others:
             both = {calls.TLS: nodes, calls.PLAIN: filled_nodes(folder / "plain", others)}
             cpu = calls.cpu_per_write(both, rounds, seconds)

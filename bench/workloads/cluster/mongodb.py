@@ -15,7 +15,14 @@ import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import Uniform, age_of, document, document_id, pairs
 from bench.harness.rows import ages_of
-from bench.harness.tables import VELOCITY, format_number, quotient, throughput_cell, microseconds, table
+from bench.harness.tables import (
+    VELOCITY,
+    format_number,
+    microseconds,
+    quotient,
+    table,
+    throughput_cell,
+)
 from bench.harness.timing import Case, WrongAnswerError, measure
 
 PYMONGO = "pymongo"

@@ -3,10 +3,9 @@
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from msgpack import unpackb
-
 from bench.harness.baselines import PACKED, PLAIN, Packed, Plain
 from bench.harness.data import Access, Hot, Uniform, Zipf
+from bench.harness.packing import unpack
 from bench.harness.rows import Row, Stores, ages_of, batches_of, ids_of
 from bench.harness.tables import VELOCITY
 from bench.harness.timing import Case
@@ -26,12 +25,12 @@ def read_plain(documents: Plain) -> Callable[[list[str]], int]:
 
 
 def read_packed(documents: Packed) -> Callable[[list[str]], int]:
-    unpack = unpackb
+    decode = unpack
 
     def run(ids: list[str]) -> int:
         total = 0
         for id in ids:
-            total += unpack(documents[id])["age"]
+            total += decode(documents[id])["age"]
         return total
 
     return run
@@ -117,10 +116,11 @@ def read_rows(stores: Stores) -> Iterator[Row]:
         ]
         return Row(title, cases, detail)
 
-    yield row("`get`, uniform", Uniform, read_field, detail=True)
-    yield row("`get`, Zipf 0.99", Zipf, read_field, detail=True)
-    yield row("`get`, 64 hot documents", Hot, read_field)
-    yield row("`get().to_dict()`", Uniform, read_dict)
-    yield row("`get().to_dict()`, 64 hot documents", Hot, read_dict)
-    yield row("`get_many(100)`", Uniform, read_many, batched=True)
-    yield row("`get_many(100)`, to dicts", Uniform, read_many_dicts, batched=True, detail=True)
+    yield row("`get`, uniform", Uniform, read_dict)
+    yield row("`get`, Zipf 0.99", Zipf, read_dict, detail=True)
+    yield row("`get`, 64 hot documents", Hot, read_dict)
+    yield row("`get_many(100)`", Uniform, read_many_dicts, batched=True)
+    # VelocityDB decodes only that field, so these rows do not compare equal work.
+    yield row("`get`, one field", Uniform, read_field, detail=True)
+    yield row("`get`, one field, 64 hot documents", Hot, read_field, detail=True)
+    yield row("`get_many(100)`, one field", Uniform, read_many, batched=True, detail=True)

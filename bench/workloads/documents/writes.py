@@ -4,10 +4,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from msgpack import packb, unpackb
-
 from bench.harness.baselines import PACKED, Packed, swap_packed, update_packed
 from bench.harness.data import Access, Fields, Fresh, Uniform, document, document_id, name_of
+from bench.harness.packing import pack, unpack
 from bench.harness.rows import Row, Stores, batches_of, ids_of
 from bench.harness.tables import VELOCITY
 from bench.harness.timing import Case
@@ -58,14 +57,14 @@ def our_put_many(collection: Any, access: Access) -> Case:
 
 
 def packed_put(packed: Packed, access: Access) -> Case:
-    pack = packb
+    encode = pack
 
     def run(pairs: list[tuple[str, Fields]]) -> int:
         for id, fields in pairs:
-            packed[id] = pack(fields)
+            packed[id] = encode(fields)
         return len(pairs)
 
-    written = Written(lambda id: unpackb(packed[id]))
+    written = Written(lambda id: unpack(packed[id]))
     return Case(PACKED, access, written.prepare, run, len, written.check)
 
 
@@ -153,7 +152,7 @@ def our_delete(collection: Any, access: Access, batched: bool = False) -> Case:
 
 def packed_delete(packed: Packed, access: Access) -> Case:
     def put(numbers: list[int]) -> None:
-        packed.update((document_id(number), packb(document(number))) for number in numbers)
+        packed.update((document_id(number), pack(document(number))) for number in numbers)
 
     def run(ids: list[str]) -> int:
         for id in ids:

@@ -1,4 +1,4 @@
-"""Compare operators, transactions, projections and asyncio with the simplest call of their kind.
+"""Compare operators, transactions, models, queues and asyncio with the simplest equivalent call.
 
     python -m bench.workloads.everyday.calls [--rounds N] [--dir DIRECTORY]
 
@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from bench.harness.data import SEED
 from bench.harness.rounds import for_each, interleaved, verify
 from bench.harness.tables import counted, latency_cell, quotient, table
 from bench.workloads.everyday.orders import small_orders
+from bench.workloads.everyday.wrappers import Run, awaited_jobs, queue_calls, typed_calls
 
 COUNT, CALLS, TASKS = 5_000, 500, 32
 EVENTS = [{"kind": "moved", "by": f"user{n}", "n": n, "text": "x" * 40} for n in range(36)]
@@ -31,8 +33,6 @@ OPERATORS = {
     "`$push`": {"$push": {"log": 1}},
     "`$addToSet`": {"$addToSet": {"tags": "c"}},
 }
-
-Run = Callable[[], object]
 
 
 @dataclass
@@ -172,6 +172,13 @@ def measure(rounds: int, parent: Path | None) -> list[Row]:
     with temporary_directory(parent) as folder, closing(asyncio.new_event_loop()) as loop:
         measure_embedded_asyncio(work, loop, folder)
         measure_asyncio_client(work, loop)
+        with velocity.open() as db:
+            for comparison in chain(
+                typed_calls(db, work.ids),
+                queue_calls(db, work.ids),
+                awaited_jobs(db, work.ids, loop),
+            ):
+                work.compare(*comparison)
     return work.rows
 
 

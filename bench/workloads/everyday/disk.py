@@ -3,8 +3,6 @@
 python -m bench.workloads.everyday.disk [--count N] [--rounds N] [--dir DIRECTORY]
 """
 
-import json
-import sqlite3
 import time
 from contextlib import closing
 from importlib.util import find_spec
@@ -12,14 +10,14 @@ from itertools import count as counter
 from pathlib import Path
 from typing import Any
 
-import msgpack
-
 import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id, pairs
+from bench.harness.packing import pack
 from bench.harness.rounds import Rounds, for_each, interleaved, verify
 from bench.harness.sizes import disk_bytes
 from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.peers.sqlite import connect
 
 BATCH = 1_000
 UPDATED, UPDATES = 1_000, 100  # documents, and calls in a round
@@ -42,7 +40,7 @@ def rocksdb_size(folder: Path, count: int) -> int:
     options.set_compression_type(DBCompressionType.lz4())
     with closing(Rdict(str(folder), options)) as db:
         for id, fields in pairs(range(count)):
-            db.put(id.encode(), msgpack.packb(fields))
+            db.put(id.encode(), pack(fields))
         db.flush()
         db.compact_range(None, None)
     return disk_bytes(folder)
@@ -51,28 +49,25 @@ def rocksdb_size(folder: Path, count: int) -> int:
 def synced_updates(folder: Path, rounds: int) -> Rounds:
     ids = [document_id(number * 7 % UPDATED) for number in range(UPDATES)]
     ours, theirs = counter(1), counter(1)
-    statement = "UPDATE users SET data = json_set(data, '$.priority', ?) WHERE id = ?"
+    statement = "UPDATE users SET priority = ? WHERE id = ?"
     with (
         velocity.open(folder / "data", storage_mode="persistent", sync_writes=True) as db,
-        closing(sqlite3.connect(folder / "users.sqlite", isolation_level=None)) as lite,
+        closing(connect(folder / "users.sqlite", "FULL")) as lite,
     ):
         users = db.create_collection("users")
         users.put_many(pairs(range(UPDATED)))
-        lite.executescript(
-            "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
-            "CREATE TABLE users (id TEXT PRIMARY KEY, data TEXT)"
-        )
-        rows = ((id, json.dumps(fields)) for id, fields in pairs(range(UPDATED)))
+        lite.execute("CREATE TABLE users (id TEXT PRIMARY KEY, name, age, email, state, priority)")
+        rows = ((id, *fields.values()) for id, fields in pairs(range(UPDATED)))
         # A commit per row fills the WAL once, so that SQLite then overwrites it, as it does in
         # the long run.
-        lite.executemany("INSERT INTO users VALUES (?, ?)", rows)
+        lite.executemany("INSERT INTO users VALUES (?, ?, ?, ?, ?, ?)", rows)
         runs = {
             VELOCITY: for_each(lambda id: users.update(id, {"priority": next(ours)}), ids),
             "SQLite": for_each(lambda id: lite.execute(statement, (next(theirs), id)), ids),
         }
         times = interleaved(runs, rounds, UPDATES, time.perf_counter_ns)
-        [stored] = lite.execute("SELECT data FROM users WHERE id = ?", ids[-1:]).fetchone()
-        verify("update", users[ids[-1]], json.loads(stored))
+        [stored] = lite.execute("SELECT priority FROM users WHERE id = ?", ids[-1:]).fetchone()
+        verify("update", users[ids[-1]]["priority"], stored)
     return times
 
 

@@ -3,8 +3,6 @@
 Each function yields a store's operations by title. No store syncs each write.
 """
 
-import json
-import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -12,15 +10,18 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-import msgpack
+import msgspec
 
 import velocity
 from bench.harness.data import Fields
+from bench.harness.packing import pack, unpack
+from bench.peers.sqlite import connect
 
 INDEXES = ("customer", "state", "at", "total", "address.city")
 LOAD, GET, PUT, SET = "Load, per document", "`get`", "`put`", "Nested `$set`"
 FIND, PROJECT = "Find ten by index", "Find ten by index, two fields"
 TOP, GROUP = "Two conditions, sorted top ten", "Sum by city, per document"
+MONGOD_CACHE_MB = 256  # the smallest that it accepts
 FIELDS = ["total", "address.zip"]
 PIPELINE = [
     {"$project": {"address.city": 1, "total": 1}},
@@ -84,15 +85,16 @@ def velocity_store(folder: Path, cache_mb: int) -> Iterator[Store]:
 
 @contextmanager
 def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
-    def field(path: str) -> str:
-        return f"json_extract(data, '$.{path}')"
+    """Each indexed field has a typed column, next to the order as JSON text."""
+    encode, decode = msgspec.json.Encoder().encode, msgspec.json.Decoder().decode
 
-    def text(order: Fields) -> str:
-        return json.dumps(order, separators=(",", ":"))
+    def row(id: str, order: Fields) -> tuple[Any, ...]:
+        indexed = order["customer"], order["state"], order["at"], order["total"]
+        return id, *indexed, order["address"]["city"], encode(order).decode()
 
     def load(pairs: Pairs) -> None:
         db.execute("BEGIN")
-        db.executemany("INSERT INTO orders VALUES (?, ?)", [(id, text(o)) for id, o in pairs])
+        db.executemany(put, [row(*pair) for pair in pairs])
         db.execute("COMMIT")
 
     def totals(statement: str, *values: Any) -> list[int]:
@@ -100,30 +102,29 @@ def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
 
     def find(rest: str, value: Any) -> list[int]:
         rows = db.execute(f"SELECT data FROM orders {rest}", (value,))
-        return [json.loads(data)["total"] for (data,) in rows]
+        return [decode(data)["total"] for (data,) in rows]
 
-    by_customer = f"WHERE {field('customer')} = ?"
-    project = f"SELECT {', '.join(map(field, FIELDS))} FROM orders {by_customer}"
-    top = f"WHERE {field('address.city')} = ? AND +{field('state')} = 'new'"
-    top += f" ORDER BY {field('at')} DESC LIMIT 10"
-    group = f"SELECT sum({field('total')}) FROM orders NOT INDEXED GROUP BY {field('address.city')}"
-    put = "UPDATE orders SET data = ? WHERE id = ?"
+    by_customer = "WHERE customer = ?"
+    project = f"SELECT total, json_extract(data, '$.address.zip') FROM orders {by_customer}"
+    top = "WHERE city = ? AND +state = 'new' ORDER BY at DESC LIMIT 10"
+    group = "SELECT sum(total) FROM orders NOT INDEXED GROUP BY city"
+    put = (
+        "INSERT INTO orders VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7) ON CONFLICT (id) DO UPDATE"
+        " SET (customer, state, at, total, city, data) = (?2, ?3, ?4, ?5, ?6, ?7)"
+    )
     set_zip = "UPDATE orders SET data = json_set(data, '$.address.zip', ?) WHERE id = ?"
-    with closing(sqlite3.connect(folder / "orders.sqlite", isolation_level=None)) as db:
-        for pragma in (
-            "journal_mode = WAL",
-            "synchronous = OFF",
-            f"cache_size = -{cache_mb << 10}",
-        ):
-            db.execute(f"PRAGMA {pragma}")
-        db.execute("CREATE TABLE orders (id TEXT PRIMARY KEY, data TEXT)")
+    with closing(connect(folder / "orders.sqlite", cache_mb=cache_mb)) as db:
+        db.execute(
+            "CREATE TABLE orders (id TEXT PRIMARY KEY,"
+            " customer TEXT, state TEXT, at INTEGER, total INTEGER, city TEXT, data TEXT)"
+        )
         for number, path in enumerate(INDEXES):
-            db.execute(f"CREATE INDEX index{number} ON orders ({field(path)})")
+            db.execute(f"CREATE INDEX index{number} ON orders ({path.rpartition('.')[2]})")
         yield Store(
             {
                 LOAD: load,
                 GET: lambda id, order: find("WHERE id = ?", id),
-                PUT: lambda id, order: db.execute(put, (text(revised(order)), id)),
+                PUT: lambda id, order: db.execute(put, row(id, revised(order))),
                 SET: lambda id, order: db.execute(set_zip, (str(next(revisions)), id)),
                 FIND: lambda id, order: find(by_customer, order["customer"]),
                 PROJECT: lambda id, order: totals(project, order["customer"]),
@@ -141,19 +142,19 @@ def lmdb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
     def load(pairs: Pairs) -> None:
         with db.begin(write=True) as transaction:
             for id, order in pairs:
-                transaction.put(id.encode(), msgpack.packb(order))
+                transaction.put(id.encode(), pack(order))
 
     def get(id: str, order: Fields) -> list[int]:
-        with db.begin() as transaction:
-            return [msgpack.unpackb(transaction.get(id.encode()))["total"]]
+        with db.begin(buffers=True) as transaction:
+            return [unpack(transaction.get(id.encode()))["total"]]
 
-    with lmdb.open(str(folder), map_size=1 << 33, sync=False) as db:
+    with lmdb.open(str(folder), map_size=1 << 33, sync=False, writemap=True) as db:
         yield Store({LOAD: load, GET: get, PUT: lambda id, order: load([(id, revised(order))])})
 
 
 @contextmanager
 def mongodb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
-    """A standalone mongod, whose smallest cache is 256 MB."""
+    """A standalone mongod, whose cache is always MONGOD_CACHE_MB."""
     from examples.sharded.servers import Servers
 
     def totals(found: Any) -> list[int]:

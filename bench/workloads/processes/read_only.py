@@ -21,9 +21,9 @@ from bench.harness.command import add_rounds, parser_for, progress, temporary_di
 from bench.harness.data import Access, Hot, Uniform, document, pairs
 from bench.harness.isolated import isolated
 from bench.harness.rows import ages_of, ids_of
-from bench.harness.tables import quotient, microseconds, table
+from bench.harness.tables import microseconds, quotient, table
 from bench.harness.timing import Case, measure, percentile
-from bench.workloads.documents.reads import read_field
+from bench.workloads.documents.reads import read_dict, read_field
 
 RATE = 10_000  # writes per second
 WRITE_SECONDS = 2.0
@@ -105,7 +105,7 @@ def measure_reads(
         owned = stack.enter_context(velocity.open(str(folder / "own")))
         users = owned.create_collection("users")
         users.put_many(pairs(range(count)))
-        readers = {"read-only": read_field(reader["users"]), "owner": read_field(users)}
+        readers = {"read-only": read_dict(reader["users"]), "owner": read_dict(users)}
         try:
             from bench.peers.lmdb import Lmdb
         except ImportError:
@@ -114,7 +114,7 @@ def measure_reads(
             peer = Lmdb(folder / "lmdb", sync=False)
             stack.callback(peer.close)
             peer.put_batch(list(pairs(range(count))))
-            readers["LMDB"] = read_field(peer)
+            readers["LMDB"] = read_field(peer)  # its `get` returns a dict
         results = {}
         for title, access in (("uniform", Uniform(count)), ("64 hot", Hot(count))):
             samples = measure(cases(count, access, readers), rounds, block_s)

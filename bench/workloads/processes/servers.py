@@ -4,21 +4,21 @@ VelocityDB runs in memory-first mode. Redis holds msgpack bytes and has no persi
 same certificates for TLS, and both require a client certificate.
 """
 
+import ssl
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import msgpack
-
 import velocity
 from bench.harness.data import document, document_id
 from bench.harness.network import free_ports
+from bench.harness.packing import pack, unpack
 from bench.harness.tables import VELOCITY
 from bench.harness.timing import WrongAnswerError
 from velocity.py.cli.admin.certificates import make_certificates
@@ -98,26 +98,26 @@ def _velocity_calls(endpoint: Endpoint, stack: ExitStack) -> Calls:
 
 
 def _redis_calls(endpoint: Endpoint, stack: ExitStack) -> Calls:
-    import redis
+    from bench.peers.redis_client import Client
 
-    settings: dict[str, Any] = {"unix_socket_path": endpoint.address}
+    address, tls = endpoint.address, None
     if endpoint.transport != IPC:
-        settings = {"host": HOST, "port": int(endpoint.address.rpartition(":")[2])}
+        address = HOST, int(address.rpartition(":")[2])
     if endpoint.transport == TLS:
-        names = ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile")
-        settings |= {"ssl": True, **dict(zip(names, endpoint.certificates))}
-    client = stack.enter_context(redis.Redis(single_connection_client=True, **settings))
-    swap = client.register_script(REDIS_SWAP)
-    pack, unpack = msgpack.packb, msgpack.unpackb
+        ca, certificate, key = endpoint.certificates
+        tls = ssl.create_default_context(cafile=ca)
+        tls.load_cert_chain(certificate, key)
+    call = stack.enter_context(closing(Client(address, tls))).call
+    swap = call("SCRIPT", "LOAD", REDIS_SWAP)
     return {
-        "get": lambda n: unpack(client.get(IDS[n % COUNT])),
-        "put": lambda n: client.set(IDS[n % COUNT], pack(DOCUMENTS[n % COUNT])),
-        "compare_and_swap": lambda n: swap(
-            [IDS[n % COUNT]], [pack({"state": "waiting"}), pack({"age": n % 90})]
+        "get": lambda n: unpack(call("GET", IDS[n % COUNT])),
+        "put": lambda n: call("SET", IDS[n % COUNT], pack(DOCUMENTS[n % COUNT])),
+        "compare_and_swap": lambda n: call(
+            "EVALSHA", swap, 1, IDS[n % COUNT], pack({"state": "waiting"}), pack({"age": n % 90})
         ),
-        "get_many(100)": lambda n: [unpack(each) for each in client.mget(_batch(IDS, n))],
-        "put_many(100)": lambda n: client.mset(
-            {id: pack(fields) for id, fields in _batch(PAIRS, n)}
+        "get_many(100)": lambda n: [unpack(each) for each in call("MGET", *_batch(IDS, n))],
+        "put_many(100)": lambda n: call(
+            "MSET", *[each for id, fields in _batch(PAIRS, n) for each in (id, pack(fields))]
         ),
     }
 

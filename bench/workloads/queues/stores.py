@@ -45,20 +45,20 @@ class VelocityQueue:
 
 class RedisQueue:
     def __init__(self, client: Any) -> None:
-        self._client = client
+        self._call = client.call
 
     def put(self, body: bytes) -> object:
-        return self._client.lpush("ready", body)
+        return self._call("LPUSH", "ready", body)
 
     def claim(self) -> tuple[Any, bytes]:
-        body = self._client.blmove("ready", "held", WAIT_S, "RIGHT", "LEFT")
+        body = self._call("BLMOVE", "ready", "held", "RIGHT", "LEFT", WAIT_S)
         return body, body
 
     def done(self, job: Any) -> bool:
-        return self._client.lrem("held", -1, job) == 1  # searches from the oldest job
+        return self._call("LREM", "held", -1, job) == 1  # searches from the oldest job
 
     def remaining(self) -> int:
-        return self._client.llen("ready") + self._client.llen("held")
+        return self._call("LLEN", "ready") + self._call("LLEN", "held")
 
 
 class PostgresQueue:

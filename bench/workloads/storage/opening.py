@@ -64,7 +64,7 @@ def measure_one(variant: str, folder: Path, count: int, end: str, rounds: int) -
     seconds = []
     for _ in range(rounds):
         copy = folder / "copy"
-        shutil.copytree(filled, copy)
+        subprocess.run(["cp", "-a", filled, copy], check=True)  # keeps LMDB's file sparse
         child = _child("open", variant, str(copy), str(count))
         if child.returncode:
             raise RuntimeError(f"{variant}: opening exited with status {child.returncode}")

@@ -1,11 +1,11 @@
 """Measure the CPU time and memory of restarting a database with three indexes.
 
-    python -m bench.workloads.storage.restart [--count N] [--stores STORE ...] [--kills N]
+    python -m bench.workloads.storage.restart [--count N] [--stores STORE ...] [--rounds N]
 
 The indexes are on `age`, (`state`, descending `priority`) and `email`. Each store is loaded and
-closed. A new process opens it and runs a random workload of two reads per write. Then a writing
-process is killed, and another one opens the store. This is repeated --kills times, because the
-recovery time depends on the moment of the kill. CPU time includes all threads of the process.
+closed. In each round, a new process opens it and reads. Then one runs a random workload of two
+reads per write. In each further round, a writing process is killed, and another one opens the
+store. Finally the store is compacted. CPU time includes all threads of the process.
 """
 
 import argparse
@@ -23,16 +23,24 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
-import msgpack
-
-from bench.harness.command import ROOT, add_seconds, parser_for, progress, temporary_directory
+from bench.harness.command import (
+    ROOT,
+    add_rounds,
+    add_seconds,
+    parser_for,
+    progress,
+    temporary_directory,
+)
 from bench.harness.data import Fields, document, document_id
+from bench.harness.packing import pack, unpack
+from bench.harness.rounds import for_each
 from bench.harness.sizes import disk_bytes, private_bytes
 from bench.harness.tables import VELOCITY, counted, format_number, table
+from bench.peers.sqlite import connect
 
 CACHE_MB = 64
 BATCH = 10_000
-COLD_GETS = 5000
+TIMED_GETS, WARM_UP_GETS = 5000, 100_000
 RANDOM_GETS = 200_000
 
 T = TypeVar("T")
@@ -47,6 +55,7 @@ class Store(Protocol):
     def scan(self) -> int:
         """Read the first ten documents in id order, and return how many were found."""
 
+    def compact(self) -> None: ...
     def close(self) -> None: ...
 
 
@@ -67,13 +76,16 @@ class Velocity:
         self.users.put_many((document_id(number), document(number)) for number in numbers)
 
     def get(self, number: int) -> Fields:
-        return self.users[document_id(number)].fields
+        return self.users[document_id(number)].to_dict()
 
     def find(self, number: int) -> Fields:
-        return self.users.find_one({"email": document(number)["email"]}).fields
+        return self.users.find_one({"email": document(number)["email"]}).to_dict()
 
     def scan(self) -> int:
         return len(list(self.users.scan(limit=10)))
+
+    def compact(self) -> None:
+        self.database.compact()
 
     def close(self) -> None:
         self.database.close()
@@ -81,16 +93,11 @@ class Velocity:
 
 class Sqlite:
     def __init__(self, directory: Path) -> None:
-        import sqlite3
-
-        self.connection = sqlite3.connect(directory / "users.sqlite", isolation_level=None)
-        self.execute = self.connection.execute
-        self.execute("PRAGMA journal_mode = WAL")
-        self.execute("PRAGMA synchronous = NORMAL")
-        self.execute(f"PRAGMA cache_size = -{CACHE_MB * 1024}")
+        self.connection = connect(directory / "users.sqlite", cache_mb=CACHE_MB)
+        self.execute = self.connection.cursor().execute
         self.execute(
             "CREATE TABLE IF NOT EXISTS users"
-            " (id TEXT PRIMARY KEY, age, state, priority, email, data) WITHOUT ROWID"
+            " (id TEXT PRIMARY KEY, name, age, email, state, priority) WITHOUT ROWID"
         )
         for name, fields in {"a": "age", "s": "state, priority DESC", "e": "email"}.items():
             self.execute(f"CREATE INDEX IF NOT EXISTS {name} ON users ({fields})")
@@ -100,16 +107,14 @@ class Sqlite:
         self.execute("BEGIN IMMEDIATE")
         self.connection.executemany(
             "INSERT OR REPLACE INTO users VALUES (?, ?, ?, ?, ?, ?)",
-            (
-                (id, d["age"], d["state"], d["priority"], d["email"], msgpack.packb(d))
-                for id, d in rows
-            ),
+            ((id, *fields.values()) for id, fields in rows),
         )
         self.execute("COMMIT")
 
     def _one(self, field: str, value: str) -> Fields:
-        found = self.execute(f"SELECT data FROM users WHERE {field} = ?", (value,)).fetchone()
-        return msgpack.unpackb(found[0])
+        found = self.execute(f"SELECT * FROM users WHERE {field} = ?", (value,))
+        _, name, age, email, state, priority = found.fetchone()
+        return {"name": name, "age": age, "email": email, "state": state, "priority": priority}
 
     def get(self, number: int) -> Fields:
         return self._one("id", document_id(number))
@@ -118,7 +123,10 @@ class Sqlite:
         return self._one("email", document(number)["email"])
 
     def scan(self) -> int:
-        return len(self.execute("SELECT data FROM users ORDER BY id LIMIT 10").fetchall())
+        return len(self.execute("SELECT * FROM users ORDER BY id LIMIT 10").fetchall())
+
+    def compact(self) -> None:
+        self.execute("VACUUM")
 
     def close(self) -> None:
         self.connection.close()
@@ -128,14 +136,16 @@ class Lmdb:
     def __init__(self, directory: Path) -> None:
         import lmdb
 
-        self.environment = lmdb.open(str(directory), map_size=64 << 30, max_dbs=3, sync=False)
+        self.environment = lmdb.open(
+            str(directory), map_size=64 << 30, max_dbs=3, sync=False, writemap=True
+        )
         self.indexes = [self.environment.open_db(name, dupsort=True) for name in (b"a", b"s", b"e")]
 
     def put_all(self, numbers: range) -> None:
         with self.environment.begin(write=True) as transaction:
             for number in numbers:
                 fields, id = document(number), document_id(number).encode()
-                transaction.put(id, msgpack.packb(fields))
+                transaction.put(id, pack(fields))
                 state = f"{fields['state']}\0{9 - fields['priority']}"
                 keys = (bytes([fields["age"]]), state.encode(), fields["email"].encode())
                 for index, key in zip(self.indexes, keys, strict=True):
@@ -143,17 +153,24 @@ class Lmdb:
 
     def get(self, number: int) -> Fields:
         with self.environment.begin() as transaction:
-            return msgpack.unpackb(transaction.get(document_id(number).encode()))
+            return unpack(transaction.get(document_id(number).encode()))
 
     def find(self, number: int) -> Fields:
         with self.environment.begin() as transaction:
             id = transaction.get(document(number)["email"].encode(), db=self.indexes[2])
-            return msgpack.unpackb(transaction.get(id))
+            return unpack(transaction.get(id))
 
     def scan(self) -> int:
         with self.environment.begin() as transaction, transaction.cursor() as cursor:
             cursor.set_range(document_id(0).encode())
             return sum(1 for _ in zip(range(10), cursor, strict=False))
+
+    def compact(self) -> None:
+        """LMDB compacts only into a copy. Close the store afterwards."""
+        directory = Path(self.environment.path())
+        with temporary_directory(directory) as copy:
+            self.environment.copy(str(copy), compact=True)
+            (copy / "data.mdb").replace(directory / "data.mdb")
 
     def close(self) -> None:
         self.environment.close()
@@ -163,12 +180,10 @@ class RocksDb:
     """An index entry is a key that ends with the id and has no value."""
 
     def __init__(self, directory: Path) -> None:
-        from rocksdict import BlockBasedOptions, Cache, Options, Rdict
+        from rocksdict import Options, Rdict
 
-        blocks = BlockBasedOptions()
-        blocks.set_block_cache(Cache(CACHE_MB << 20))
         options = Options(raw_mode=True)
-        options.set_block_based_table_factory(blocks)
+        options.optimize_for_point_lookup(CACHE_MB)
         self.database = Rdict(str(directory), options)
 
     def put_all(self, numbers: range) -> None:
@@ -177,21 +192,24 @@ class RocksDb:
         batch = WriteBatch(raw_mode=True)
         for number in numbers:
             fields, id = document(number), document_id(number)
-            batch.put(f"d{id}".encode(), msgpack.packb(fields))
+            batch.put(f"d{id}".encode(), pack(fields))
             batch.put(f"a{fields['age']}\0{id}".encode(), b"")
             batch.put(f"s{fields['state']}\0{9 - fields['priority']}\0{id}".encode(), b"")
             batch.put(f"e{fields['email']}\0{id}".encode(), b"")
         self.database.write(batch)
 
     def get(self, number: int) -> Fields:
-        return msgpack.unpackb(self.database.get(f"d{document_id(number)}".encode()))
+        return unpack(self.database.get(f"d{document_id(number)}".encode()))
 
     def find(self, number: int) -> Fields:
         key = next(iter(self.database.keys(from_key=f"e{document(number)['email']}\0".encode())))
-        return msgpack.unpackb(self.database.get(b"d" + key.rpartition(b"\0")[2]))
+        return unpack(self.database.get(b"d" + key.rpartition(b"\0")[2]))
 
     def scan(self) -> int:
         return sum(1 for _ in zip(range(10), self.database.items(from_key=b"d"), strict=False))
+
+    def compact(self) -> None:
+        self.database.compact_range(None, None)
 
     def close(self) -> None:
         self.database.close()
@@ -248,19 +266,28 @@ def first_reads(store: Store, count: int) -> dict[str, Any]:
     return {"get": get, "find": find, "scan": scan, "private": private_bytes()}
 
 
+def random_gets(store: Store, count: int) -> dict[str, float]:
+    """Return the microseconds of a get right after opening, and after a warm-up."""
+    chance = random.Random(4)
+
+    def gets(amount: int) -> float:
+        _, milliseconds = timed(for_each(store.get, chance.choices(range(count), k=amount)))
+        return 1e3 * milliseconds / amount
+
+    early = gets(TIMED_GETS)
+    gets(min(WARM_UP_GETS, count))
+    return {"early": early, "later": gets(TIMED_GETS)}
+
+
 def work(store: Store, count: int) -> dict[str, Any]:
-    """Return the microseconds of an uncached get, and the private memory after the workload."""
+    """Return the private memory after the workload."""
     numbers = random.Random(5)
-    start = time.process_time()
-    for _ in range(COLD_GETS):
-        store.get(numbers.randrange(count))
-    cold = (time.process_time() - start) / COLD_GETS
     for n in range(min(RANDOM_GETS, count)):
         store.get(numbers.randrange(count))
         if n % 2:
             number = numbers.randrange(count)
             store.put_all(range(number, number + 1))
-    return {"cold": 1e6 * cold, "worked": private_bytes()}
+    return {"worked": private_bytes()}
 
 
 def run_child(action: str, name: str, directory: Path, count: int, seconds: float) -> Any:
@@ -272,6 +299,10 @@ def run_child(action: str, name: str, directory: Path, count: int, seconds: floa
     if action == "fill":
         return fill(store, count)
     results = {"open": opening} | first_reads(store, count)
+    if action == "read":
+        results |= random_gets(store, count)
+    if action == "compact":
+        store.compact()
     if action == "work":
         results |= work(store, count)
     store.close()
@@ -279,7 +310,7 @@ def run_child(action: str, name: str, directory: Path, count: int, seconds: floa
 
 
 def child(action: str, name: str, directory: Path, count: int, seconds: float = 0) -> Any:
-    """Run the action "fill", "open", "work" or "kill" in a new process, and return its result."""
+    """Run "fill", "open", "read", "work", "kill" or "compact" in a new process."""
     command = [sys.executable, "-m", "bench.workloads.storage.restart", "--count", str(count)]
     command += ["--seconds", str(seconds), "--child", action, name, str(directory)]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
@@ -292,25 +323,27 @@ def read_all(folder: Path) -> None:
     """Load all files into the page cache, from which the oldest may have been evicted."""
     for path in filter(Path.is_file, folder.rglob("*")):
         with path.open("rb", buffering=0) as file:
-            while file.read(1 << 20):
-                pass
+            for _ in range(0, path.stat().st_blocks * 512, 1 << 20):  # LMDB's file is sparse
+                file.read(1 << 20)
 
 
-def measure_store(name: str, count: int, kills: int, seconds: float, folder: Path) -> Any:
+def measure_store(name: str, count: int, rounds: int, seconds: float, folder: Path) -> Any:
     progress(f"restart: loading {name}")
     results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder), "kills": []}
     read_all(folder)
-    results["close"] = child("work", name, folder, count)
-    for _ in range(kills):
+    results["reads"] = [child("read", name, folder, count) for _ in range(rounds)]
+    results["work"] = child("work", name, folder, count)
+    for _ in range(rounds):
         progress(f"restart: killing {name}")
         child("kill", name, folder, count, seconds)
         read_all(folder)
         results["kills"].append(child("open", name, folder, count))
-    return results
+    child("compact", name, folder, count)
+    return results | {"compacted": disk_bytes(folder)}
 
 
 def measure(
-    stores: Container[str], count: int, kills: int, seconds: float, parent: Path | None
+    stores: Container[str], count: int, rounds: int, seconds: float, parent: Path | None
 ) -> dict[str, Any]:
     """Measure those of the *stores* that are installed. VelocityDB runs in two storage modes."""
     results = {}
@@ -319,36 +352,36 @@ def measure(
         if (name in stores and find_spec(PEER_MODULES[name])) if is_peer else VELOCITY in stores:
             with temporary_directory(parent) as folder:
                 label = name if is_peer else f"{VELOCITY} `{name}`"
-                results[label] = measure_store(name, count, kills, seconds, folder)
+                results[label] = measure_store(name, count, rounds, seconds, folder)
     return results
 
 
-def restart_tables(results: dict[str, Any], count: int, seconds: float) -> str:
-    times, sizes, kills = [], [], 0
+def restart_tables(results: dict[str, Any], count: int, rounds: int, seconds: float) -> str:
+    times, sizes = [], []
     for label, result in results.items():
-        close, fill = result["close"], result["fill"]
+        reads, fill = result["reads"], result["fill"]
+        read = {step: statistics.median(each[step] for each in reads) for step in reads[0]}
         recoveries = [each["open"] for each in result["kills"]]
-        kills = len(recoveries)
-        figures = [close[step] for step in ("open", "get", "find", "scan")]
+        figures = [read[step] for step in ("open", "get", "find", "scan")]
         figures += [statistics.median(recoveries), max(recoveries)]
         times.append([label, *map(format_number, figures)])
-        memory = (fill["private"], close["private"], close["worked"])
+        memory = (fill["private"], read["private"], result["work"]["worked"])
         sizes.append(
             [
                 label,
                 f"{count / fill['seconds']:,.0f}",
-                f"{result['bytes'] / count:,.0f}",
-                format_number(close["cold"]),
+                " / ".join(f"{result[size] / count:,.0f}" for size in ("bytes", "compacted")),
+                " / ".join(format_number(read[step]) for step in ("early", "later")),
                 " / ".join(f"{size / 2**20:,.0f}" for size in memory),
             ]
         )
     firsts = (f"First `{call}`" for call in ("get", "find", "scan"))
-    size_head = ["Store", "Loaded per CPU second", "Disk, bytes per document", "Cold `get`, µs"]
+    size_head = ["Store", "Loaded per CPU second", "Bytes per document: loaded / compacted"]
+    size_head.append(f"`get`, µs: first {TIMED_GETS:,} / after a warm-up")
     return "\n\n".join(
         [
             f"**Opening, CPU time in ms** ({count:,} documents, three indexes; "
-            f"{counted(kills, 'kill')},{' each' if kills > 1 else ''} after {seconds:g} s of "
-            "writes)",
+            f"{counted(rounds, 'round')}; a kill follows {seconds:g} s of writes)",
             table(["Store", "Open", *firsts, "Open after kill, p50", "max"], times),
             f"**Loading, disk space and private memory** ({CACHE_MB} MB caches)",
             table([*size_head, "MiB: loading / opened / after use"], sizes),
@@ -366,9 +399,7 @@ def main(arguments: list[str] | None = None) -> None:
         choices=names,
         help="measure only these stores (default: all installed)",
     )
-    parser.add_argument(
-        "--kills", type=int, default=1, help="times to kill each store (default: %(default)s)"
-    )
+    add_rounds(parser, 3)
     add_seconds(parser, 3, "the writes before a kill, in CPU time")
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
@@ -376,8 +407,8 @@ def main(arguments: list[str] | None = None) -> None:
         action, name, directory = options.child
         print(json.dumps(run_child(action, name, Path(directory), options.count, options.seconds)))
         return
-    results = measure(options.stores, options.count, options.kills, options.seconds, options.dir)
-    print(restart_tables(results, options.count, options.seconds))
+    results = measure(options.stores, options.count, options.rounds, options.seconds, options.dir)
+    print(restart_tables(results, options.count, options.rounds, options.seconds))
 
 
 if __name__ == "__main__":

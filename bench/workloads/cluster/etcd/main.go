@@ -45,13 +45,13 @@ func connect(endpoint, certificates string) *clientv3.Client {
 	}))
 }
 
-// fill writes the first count keys with a prefix.
-func fill(client *clientv3.Client, prefix string, count int) {
+// fill writes all keys with a prefix.
+func fill(client *clientv3.Client, prefix string) {
 	limited, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	for start := 0; start < count; start += 100 {
+	for start := 0; start < keys; start += 100 {
 		var puts []clientv3.Op
-		for n := start; n < min(start+100, count); n++ {
+		for n := start; n < min(start+100, keys); n++ {
 			puts = append(puts, clientv3.OpPut(key(prefix, n), value))
 		}
 		must(client.Txn(limited).Then(puts...).Commit())
@@ -69,18 +69,23 @@ func member(clients []*clientv3.Client, leader bool) *clientv3.Client {
 	panic("etcd has no leader")
 }
 
-// claim moves the first waiting job to the running ones, and retries if another call was faster.
-// The keys are the order of the queue, so there are no ties.
-func claim(client *clientv3.Client) {
-	for {
-		first := must(client.Get(ctx, "waiting/", clientv3.WithPrefix(), clientv3.WithLimit(1))).Kvs[0]
-		name := string(first.Key)
-		unchanged := clientv3.Compare(clientv3.ModRevision(name), "=", first.ModRevision)
-		move := []clientv3.Op{clientv3.OpDelete(name), clientv3.OpPut("running/"+name, value)}
-		if must(client.Txn(ctx).If(unchanged).Then(move...).Commit()).Succeeded {
-			return
-		}
+// claim moves the first waiting job of a worker to the running ones, and returns false if it has
+// none. etcd cannot find and move a key in one request, so workers on one queue would spend their
+// time on retries. Each therefore has its own range of keys.
+func claim(client *clientv3.Client, worker, workers int) bool {
+	share := (keys - 1) / workers
+	start, end := key("waiting/", worker*share), key("waiting/", (worker+1)*share)
+	found := must(client.Get(ctx, start, clientv3.WithRange(end), clientv3.WithLimit(1))).Kvs
+	if len(found) == 0 {
+		return false
 	}
+	name := string(found[0].Key)
+	unchanged := clientv3.Compare(clientv3.ModRevision(name), "=", found[0].ModRevision)
+	move := []clientv3.Op{clientv3.OpDelete(name), clientv3.OpPut("running/"+name, value)}
+	if !must(client.Txn(ctx).If(unchanged).Then(move...).Commit()).Succeeded {
+		panic("two workers share a job")
+	}
+	return true
 }
 
 // requeue verifies that each claim took another job, and returns the jobs to the queue.
@@ -88,22 +93,23 @@ func requeue(client *clientv3.Client, claims int) {
 	if must(client.Delete(ctx, "running/", clientv3.WithPrefix())).Deleted != int64(claims) {
 		panic("a job was claimed twice")
 	}
-	fill(client, "waiting/", claims)
+	fill(client, "waiting/")
 }
 
-// callOf returns the function that makes the nth call of an operation.
-func callOf(clients []*clientv3.Client, operation string) func(n int) {
+// callOf returns the function that makes the nth call of an operation, or returns false.
+func callOf(clients []*clientv3.Client, operation string, concurrency int) func(n int) bool {
 	client := member(clients, operation != "get.follower")
 	switch operation {
 	case "put":
-		return func(n int) { must(client.Put(ctx, key("u", n), value)) }
+		return func(n int) bool { must(client.Put(ctx, key("u", n), value)); return true }
 	case "claim":
-		return func(n int) { claim(clients[n%len(clients)]) }
+		return func(n int) bool { return claim(clients[n%len(clients)], n%concurrency, concurrency) }
 	}
-	return func(n int) {
+	return func(n int) bool {
 		if string(must(client.Get(ctx, key("u", n))).Kvs[0].Value) != value {
 			panic("wrong value")
 		}
+		return true
 	}
 }
 
@@ -112,8 +118,8 @@ func main() {
 	for _, endpoint := range strings.Split(os.Args[1], ",") {
 		clients = append(clients, connect(endpoint, os.Args[2]))
 	}
-	fill(clients[0], "u", keys)
-	fill(clients[0], "waiting/", keys)
+	fill(clients[0], "u")
+	fill(clients[0], "waiting/")
 	fmt.Println("ready")
 	var operation string
 	var concurrency int
@@ -122,7 +128,7 @@ func main() {
 		if _, err := fmt.Scanln(&operation, &concurrency, &seconds); err != nil {
 			return
 		}
-		call := callOf(clients, operation)
+		call := callOf(clients, operation, concurrency)
 		times := make([][]time.Duration, concurrency)
 		var group sync.WaitGroup
 		begun := time.Now()
@@ -131,7 +137,9 @@ func main() {
 			group.Go(func() {
 				for n := at; n == 0 || time.Now().Before(end); n += concurrency {
 					start := time.Now()
-					call(n)
+					if !call(n) {
+						return
+					}
 					times[at] = append(times[at], time.Since(start))
 				}
 			})
