@@ -4,7 +4,7 @@ from statistics import median
 
 from bench.colonyos.interface import WORKERS
 from bench.colonyos.measure import MEMORY_FIRST, ON_DISK, POSTGRES, Results
-from bench.harness.tables import quotient, latency_cell, microseconds, table, throughput_cell
+from bench.harness.tables import latency_cell, microseconds, quotient, table, throughput_cell
 
 
 def colonyos_table(results: Results, rounds: int) -> str:
