@@ -144,10 +144,12 @@ def columns_table(rows: list[Row], count: int) -> str:
                 row.peer,
                 latency_cell(ours.cpu, unit=1),
                 latency_cell(theirs.cpu, ours.cpu, unit=1),
+                latency_cell(ours.wall, unit=1),
                 latency_cell(theirs.wall, ours.wall, unit=1),
             ]
         )
-    head = ["Export", "Peer, from a list of dicts", VELOCITY, "Peer", "Peer, wall time"]
+    head = ["Export", "Peer, from a list of dicts", VELOCITY, "Peer"]
+    head += [f"{VELOCITY}, wall time", "Peer, wall time"]
     return (
         f"**Columnar export, CPU time in ns per document** (`memory-only`, {count:,} documents)\n\n"
         f"{table(head, cells, labels=2)}"
