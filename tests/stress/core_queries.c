@@ -215,7 +215,8 @@ static void asked(asking *a) {
 static vel_status query_whole(vel_query *q, bool attached) {
     vel_error error;
     vel_status status = VEL_OK;
-    while (!status && !q->done) status = query_step(q, attached, &error);
+    while (!status && !q->done)
+        status = query_step(q, attached ? MODE_ATTACHED : MODE_BLOCKING, &error);
     return status;
 }
 
@@ -257,17 +258,17 @@ static vel_status chosen(worker *w) {
     vel_status status = ask(w, &a);
     if (status) return status;
     a.q.limit = 1;
-    a.q.attached = true;
+    a.q.mode = MODE_ATTACHED;
     CHECK(query_open(&a.q) == VEL_OK);
     write_begin(&write, w->scene->users, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     write.flags = WRITE_KEEP_EXPIRY;
     write.body = body;
     write.body_size = (uint32_t)body_make(body, (uint32_t)rand_r(&w->chance) % 100000, false);
     status = e->options.sync_writes ? VEL_BUSY
-                 : engine_apply_chosen(e, &write, query_choose, &a.q, now, APPLY_NONBLOCK,
+                 : engine_apply_chosen(e, &write, query_choose, &a.q, now, APPLY_ATTACHED,
                                        &outcome, &error);
     if (status == VEL_BUSY && !(status = engine_enter(e))) {
-        a.q.attached = false;
+        a.q.mode = MODE_BLOCKING;
         status = engine_apply_chosen(e, &write, query_choose, &a.q, now, 0, &outcome, &error);
         if (!status) status = engine_wait_synced(e, outcome.seq, &error);
         engine_leave(e);

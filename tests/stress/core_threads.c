@@ -90,7 +90,7 @@ static vel_status apply(const scene *s, vel_write *writes, size_t count) {
     int64_t now = clock_wall_ns();
     vel_status status = VEL_BUSY;
     if (!e->options.sync_writes)
-        status = engine_apply(e, writes, count, now, APPLY_NONBLOCK, &outcome, &error);
+        status = engine_apply(e, writes, count, now, APPLY_ATTACHED, &outcome, &error);
     if (status != VEL_BUSY) return status;
     if ((status = engine_enter(e))) return status;
     status = engine_apply(e, writes, count, now, 0, &outcome, &error);
@@ -184,7 +184,8 @@ static vel_status read_many(worker *w, bool attached) {
     }
     vel_status status = attached ? VEL_OK : engine_enter(e);
     if (status) return status;
-    status = engine_read_many(e, w->scene->users, keys, MANY, attached, &arena, &error);
+    status = engine_read_many(e, w->scene->users, keys, MANY,
+                              attached ? MODE_ATTACHED : MODE_BLOCKING, &arena, &error);
     if (!attached) engine_leave(e);
     for (int i = 0; i < MANY && !status; i++) {
         if (!keys[i].at) continue;

@@ -22,13 +22,15 @@ vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const ch
 void error_begin(vel_error *error) { (void)vel_fail(error, VEL_OK, 0, NULL, 0, "out of memory"); }
 
 #ifdef VEL_DEBUG
+__thread bool thread_is_nonblocking;
+
 void vel_assert_failed(const char *what, const char *file, int line) {
     fprintf(stderr, "velocity: assertion failed: %s (%s:%d)\n", what, file, line);
     abort();
 }
 
 bool mutex_is_held(const pthread_mutex_t *m) {
-    int failed = pthread_mutex_lock((pthread_mutex_t *)m);
+    int failed = (pthread_mutex_lock)((pthread_mutex_t *)m);
     if (!failed) pthread_mutex_unlock((pthread_mutex_t *)m);
     return failed == EDEADLK;
 }
@@ -90,6 +92,7 @@ void cond_init(pthread_cond_t *cond) {
 
 bool cond_wait_ns(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t ns) {
     struct timespec t;
+    assert_may_block();
 #ifdef __linux__
     int64_t at = clock_monotonic_ns() + ns;
     t = (struct timespec){.tv_sec = at / 1000000000, .tv_nsec = at % 1000000000};

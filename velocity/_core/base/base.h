@@ -37,8 +37,9 @@ typedef enum VEL_NODISCARD {
     VEL_OK = 0,
     VEL_NOT_FOUND = 1,        /* the key does not exist */
     VEL_MISMATCH = 2,         /* a precondition of the batch is unmet; nothing was changed */
-    VEL_BUSY = 3,             /* the call would block: release the GIL and retry, blocking */
+    VEL_BUSY = 3,             /* the call needs a lock or the disk: retry with MODE_BLOCKING */
     VEL_END = 4,              /* nothing left to read */
+    VEL_LOG_FULL = 5,         /* the log has no space ready for a frame: see log_wait_space */
     VEL_E_NOMEM = -1,         /* out of memory */
     VEL_E_MEMORY_LIMIT = -2,  /* max_memory is reached */
     VEL_E_IO = -3,            /* a system call failed: see sys_errno */
@@ -56,6 +57,13 @@ typedef enum VEL_NODISCARD {
     VEL_E_READ_ONLY = -15,    /* a write to a database that was opened read-only */
     VEL_E_STOPPED = -16       /* the call is cancelled or exceeds one of its limits (limits.h) */
 } vel_status;
+
+/* Whether a call may wait for a lock or the disk. One that may not returns VEL_BUSY instead. */
+typedef enum {
+    MODE_BLOCKING,  /* it may; without the GIL */
+    MODE_ATTACHED,  /* it may not, because the thread holds the GIL */
+    MODE_NONBLOCK   /* it may not; without the GIL */
+} call_mode;
 
 #define VEL_PATH_MAX 1024
 #define VEL_WHAT_MAX 320
@@ -83,9 +91,21 @@ void vel_assert_failed(const char *what, const char *file, int line) __attribute
 #define vel_assert(x) ((x) ? (void)0 : vel_assert_failed(#x, __FILE__, __LINE__))
 /* Whether the calling thread holds a mutex. Requires: it was initialized by mutex_begin. */
 bool mutex_is_held(const pthread_mutex_t *m);
+/* A thread can declare that it never blocks. Any file operation then aborts the process, and so
+ * does any attempt to lock, contended or not, except with a trylock or leaf_lock. */
+extern __thread bool thread_is_nonblocking;
+#define thread_set_nonblocking(on) (thread_is_nonblocking = (on))
+#define pthread_mutex_lock(m) (assert_may_block(), pthread_mutex_lock(m))
+#define pthread_rwlock_rdlock(l) (assert_may_block(), pthread_rwlock_rdlock(l))
+#define pthread_rwlock_wrlock(l) (assert_may_block(), pthread_rwlock_wrlock(l))
 #else
 #define vel_assert(x) ((void)0)
+#define thread_set_nonblocking(on) ((void)0)
 #endif
+#define assert_may_block() vel_assert(!thread_is_nonblocking)
+
+/* Lock a mutex whose holders work briefly in memory, and wait for nothing but other such locks. */
+#define leaf_lock(m) (pthread_mutex_lock)(m)
 
 /* Initialize a mutex. In debug builds it is an error-checking mutex, which records its owner. */
 void mutex_begin(pthread_mutex_t *m);
@@ -100,6 +120,13 @@ void mutex_begin(pthread_mutex_t *m);
 #else
 #define VEL_ONE_COPY __attribute__((noinline, noclone))
 #endif
+
+/* Lock a mutex. With `nonblock`, returns VEL_BUSY if it is held. */
+VEL_INLINE vel_status mutex_acquire(pthread_mutex_t *m, bool nonblock) {
+    if (nonblock) return pthread_mutex_trylock(m) ? VEL_BUSY : VEL_OK;
+    pthread_mutex_lock(m);
+    return VEL_OK;
+}
 
 VEL_INLINE uint64_t vel_align8(uint64_t n) { return (n + 7) & ~(uint64_t)7; }
 

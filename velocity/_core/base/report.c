@@ -39,12 +39,12 @@ static report *queue_take(report_queue *q) {
 }
 
 static void *deliver_main(void *unused) {
-    pthread_mutex_lock(&lock);
+    leaf_lock(&lock);
     while (queue.first && deliver_callback) {
         void (*deliver)(void) = deliver_callback;
         pthread_mutex_unlock(&lock);
         deliver();
-        pthread_mutex_lock(&lock);
+        leaf_lock(&lock);
     }
     delivering = false;
     pthread_cond_broadcast(&idle);
@@ -76,7 +76,7 @@ void vel_report(report_level level, const char *path, const char *format, ...) {
         queue_add(&captured, r);
         return;
     }
-    pthread_mutex_lock(&lock);
+    leaf_lock(&lock);
     if (deliver_callback) {
         queue_add(&queue, r);
         start_delivery();
@@ -93,13 +93,13 @@ report *reports_take(void) {
         capturing = false;
         return queue_take(&captured);
     }
-    pthread_mutex_lock(&lock);
+    leaf_lock(&lock);
     report *first = queue_take(&queue);
     pthread_mutex_unlock(&lock);
     return first;
 }
 
-static void before_fork(void) { pthread_mutex_lock(&lock); }
+static void before_fork(void) { leaf_lock(&lock); }
 static void in_parent(void) { pthread_mutex_unlock(&lock); }
 static void in_child(void) {
     delivering = false;
@@ -116,7 +116,7 @@ void reports_begin(void (*deliver)(void)) {
 
 void reports_end(int64_t ns) {
     int64_t end = clock_monotonic_ns() + ns, left;
-    pthread_mutex_lock(&lock);
+    leaf_lock(&lock);
     while (delivering && (left = end - clock_monotonic_ns()) > 0) cond_wait_ns(&idle, &lock, left);
     deliver_callback = NULL;
     pthread_mutex_unlock(&lock);

@@ -117,9 +117,7 @@ void catalog_free_old_names(vel_engine *e) {
     buffer_free(&e->old_names);
 }
 
-vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
-    /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
-    vel_assert(!e->opened || mutex_is_held(&e->commit_lock) || mutex_is_held(&e->catalog_lock));
+static vel_collection *with_id(const vel_engine *e, uint32_t id) {
     /* Ids increase with the index. */
     uint32_t low = 0, high = e->collection_count;
     while (low < high) {
@@ -132,8 +130,13 @@ vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
     return e->collections[low];
 }
 
-vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_size) {
-    engine_requires_lock(e);
+vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
+    /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
+    vel_assert(!e->opened || mutex_is_held(&e->commit_lock) || mutex_is_held(&e->catalog_lock));
+    return with_id(e, id);
+}
+
+static vel_collection *with_name(const vel_engine *e, const char *name, size_t name_size) {
     uint32_t hash = (uint32_t)xxh3_64(name, name_size, 0);
     for (uint32_t i = 0; i < e->alive_count; i++) {
         if (vel_likely(e->alive_hashes[i] != hash)) continue;
@@ -143,19 +146,43 @@ vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_siz
     return NULL;
 }
 
+vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_size) {
+    engine_requires_lock(e);
+    return with_name(e, name, name_size);
+}
+
+/* Returns false if that would block. A read-only engine uses commit_lock, because a change of its
+ * catalog must appear together with the frames that precede it (follow/transition.h). */
+static bool lookup_begin(vel_engine *e, call_mode mode) {
+    if (e->options.read_only) return !mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING);
+    leaf_lock(&e->lookup_lock);
+    return true;
+}
+
+static void lookup_end(vel_engine *e) {
+    pthread_mutex_unlock(e->options.read_only ? &e->commit_lock : &e->lookup_lock);
+}
+
+vel_status catalog_find_id(vel_engine *e, uint32_t id, call_mode mode, vel_collection **out) {
+    if (!lookup_begin(e, mode)) return VEL_BUSY;
+    if ((*out = with_id(e, id))) collection_hold(*out);
+    lookup_end(e);
+    return *out ? VEL_OK : VEL_NOT_FOUND;
+}
+
 vel_status catalog_find(vel_engine *e, const char *name, size_t name_size, vel_collection **out) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
-    *out = catalog_by_name(e, name, name_size);
+    lookup_begin(e, MODE_BLOCKING);
+    *out = with_name(e, name, name_size);
     if (*out) atomic_add_relaxed(&(*out)->handles, 1);
-    pthread_mutex_unlock(&e->commit_lock);
+    lookup_end(e);
     return *out ? VEL_OK : VEL_NOT_FOUND;
 }
 
 vel_status catalog_list(vel_engine *e, vel_buffer *out) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    lookup_begin(e, MODE_BLOCKING);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         const vel_collection *c = e->alive[i];
         if (c->dropped) continue;
@@ -163,7 +190,7 @@ vel_status catalog_list(vel_engine *e, vel_buffer *out) {
         memcpy(out->data + out->size, c->name, c->name_size + 1);
         out->size += c->name_size + 1;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    lookup_end(e);
     return status;
 }
 
@@ -176,13 +203,13 @@ vel_status catalog_copy(const void *from, size_t size, uint8_t **out, uint32_t *
 }
 
 vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *out) {
-    pthread_mutex_lock(&e->commit_lock);
+    lookup_begin(e, MODE_BLOCKING);
     vel_status status = buffer_reserve(out, c->metadata_size);
     if (!status && c->metadata_size) {
         memcpy(out->data + out->size, c->metadata, c->metadata_size);
         out->size += c->metadata_size;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    lookup_end(e);
     return status;
 }
 

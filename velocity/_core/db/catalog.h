@@ -1,6 +1,7 @@
 /* catalog.h: the collections of an engine, by name and by id.
  *
- * Threads: see the locks that each function takes or requires.
+ * Threads: see the locks that each function takes or requires. In a writable engine that is open, a
+ * caller that changes the result of a lookup also holds lookup_lock (engine.h).
  */
 #ifndef VEL_CATALOG_H
 #define VEL_CATALOG_H
@@ -8,11 +9,13 @@
 #include "db/engine.h"
 
 /* Find a collection by name. Returns VEL_OK with a reference in *out, which the caller releases
- * with collection_release, or VEL_NOT_FOUND. Takes commit_lock, so call it without the GIL. */
+ * with collection_release, or VEL_NOT_FOUND. Without the GIL, like the next three lookups. */
 vel_status catalog_find(vel_engine *e, const char *name, size_t name_size, vel_collection **out);
-/* Append the names of all collections, each NUL-terminated. Takes commit_lock. */
+/* Like catalog_find, by id. Only a read-only engine returns VEL_BUSY. */
+vel_status catalog_find_id(vel_engine *e, uint32_t id, call_mode mode, vel_collection **out);
+/* Append the names of all collections, each NUL-terminated. */
 vel_status catalog_list(vel_engine *e, vel_buffer *out);
-/* Append the collection's metadata, which is opaque to the core. Takes commit_lock. */
+/* Append the collection's metadata, which is opaque to the core. */
 vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *out);
 /* Set a new collection's metadata during recovery. Requires: not shared yet, or commit_lock. */
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size);

@@ -5,13 +5,15 @@
  *   - Readers take no lock. They pin an epoch (epoch.h), probe, copy the record out and unpin.
  *   - Writers hold `commit_lock` for the short part of engine_apply that checks conditions, appends
  *     to the log and publishes. Documents are published in log order. A thread that holds the GIL
- *     only tries the lock (APPLY_NONBLOCK); on VEL_BUSY it releases the GIL and retries. No thread
+ *     only tries the lock (APPLY_ATTACHED); on VEL_BUSY it releases the GIL and retries. No thread
  *     therefore waits for a core lock while holding the GIL.
  *   - One thread at a time syncs the log, as the sync leader (`syncs` in vel_log). The others wait
  *     for it to finish (group commit).
  *   - `catalog_lock` serializes changes to the set of collections or the segment list: create,
  *     drop, close and compaction. Compaction releases it between two outputs but keeps
  *     `compaction_lock`.
+ *   - `lookup_lock` is held together with commit_lock to add, drop or rename a collection, or to
+ *     replace its metadata. Lookups take only this lock, so they do not wait for a commit.
  *   - `manifest_lock` is held while the manifest is built and stored, so the newest version is
  *     stored last.
  *   - `reap_lock` is held by the thread that reaps expired documents.
@@ -19,8 +21,8 @@
  *     tries it.
  *   - `watch_lock` is held to wait for changes and to wake the waiters (changes.h).
  *   Lock order: reap_lock, compaction_lock, catalog_lock, sync leadership, manifest_lock,
- *   prealloc_lock, columns_lock (column_cache.h), commit_lock, wake_lock or watch_lock. Take no
- *   lock while pinned.
+ *   prealloc_lock, columns_lock (column_cache.h), commit_lock, and then one of lookup_lock,
+ *   wake_lock and watch_lock. Take no lock while pinned.
  *
  * A block in the slab is [header u64] [cache state u64, in bounded modes] record. A cold block has
  * only the header (block.h). Without a log or a cache, a block has only the record. `record_offset`
@@ -82,7 +84,7 @@ struct vel_engine {
     uint32_t released;        /* atomic: close has finished */
     uint32_t closed;          /* atomic; set under commit_lock */
     char pad[64];             /* separates read-mostly fields from those that writes modify */
-    pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock;
+    pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock, lookup_lock;
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
     uint64_t busy;            /* atomic: active calls that close must wait for */
 

@@ -4,6 +4,8 @@
 #include "db/engine.h"
 #include "db/wake.h"
 
+#define REBUILDS_MAX 3u  /* in a row, with less than REBUILD_PAUSE between two */
+#define REBUILD_PAUSE ((int64_t)60000000000)  /* ns */
 #define RANGE_KEYS 256u         /* keys faulted in at a time */
 #define RANGE_KEYS_BACKGROUND 2048u  /* the same, for background loading */
 
@@ -176,8 +178,12 @@ vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) 
     engine_requires_lock(e);
     bool corrupt = status == VEL_E_CORRUPT || status == VEL_E_IO;
     if (!corrupt || e->closed || e->keyspaces.replaying) return status;
-    status = e->keyspaces.rebuild(e, error);
-    return status ? status : VEL_BUSY;
+    vel_keyspaces *s = &e->keyspaces;
+    if (clock_monotonic_ns() - s->rebuilt_at > REBUILD_PAUSE) s->rebuilds = 0;
+    if (s->rebuilds == REBUILDS_MAX || (status = s->rebuild(e, error))) return status;
+    s->rebuilds++;
+    s->rebuilt_at = clock_monotonic_ns();
+    return VEL_BUSY;
 }
 
 static vel_status fault_in(vel_engine *e, vel_btree *t, vel_latch *latch,

@@ -57,6 +57,8 @@ typedef struct {
     void (*relieve_stall)(struct vel_engine *e);
     void (*evict)(struct vel_engine *e);
     vel_status (*rebuild)(struct vel_engine *e, vel_error *error);
+    int64_t rebuilt_at;       /* monotonic ns: when the last rebuild succeeded */
+    uint32_t rebuilds;        /* consecutive ones, each needed soon after the one before */
     bool lost;                /* the runs do not match the trees and must not be used at open */
     char text[VEL_WHAT_MAX];  /* why a run could not be read or written; "" when none */
     /* The run manifest that was loaded at open. It is needed until the indexes of every collection
@@ -111,7 +113,8 @@ vel_status keyspaces_next(struct vel_engine *e, uint32_t keyspace, vel_error *er
 /* Like keyspaces_seek, but only for the keydir keys that start with `tag` (merge_iter_find). */
 vel_status keyspaces_find(struct vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error);
 /* Handle the status of a read from the runs. After corruption or an I/O error, rebuild all trees
- * and return VEL_BUSY, so that the caller retries. Requires: commit_lock. */
+ * and return VEL_BUSY, so that the caller retries. If several rebuilds in a row have not helped,
+ * return the error instead, which bounds those retries. Requires: commit_lock. */
 vel_status keyspaces_repair(struct vel_engine *e, vel_status status, vel_error *error);
 /* Slab bytes used by the memtables. Requires: commit_lock. */
 uint64_t keyspaces_memtable_memory(const vel_keyspaces *s);

@@ -18,7 +18,7 @@ static void wake_locked(vel_engine *e, bool *requested, pthread_cond_t *cond, bo
 }
 
 static void wake(vel_engine *e, bool *requested, pthread_cond_t *cond, const bool *started) {
-    pthread_mutex_lock(&e->wake_lock);
+    leaf_lock(&e->wake_lock);
     wake_locked(e, requested, cond, !started || *started);
     pthread_mutex_unlock(&e->wake_lock);
 }
@@ -44,7 +44,7 @@ void background_wake_checkpointer(vel_engine *e) {
 }
 
 void background_retry_later(vel_engine *e) {
-    pthread_mutex_lock(&e->wake_lock);
+    leaf_lock(&e->wake_lock);
     e->retry_at = clock_monotonic_ns() + RETRY_DELAY;
     pthread_cond_signal(e->preallocator_started ? &e->preallocator_wake : &e->flusher_wake);
     pthread_mutex_unlock(&e->wake_lock);
@@ -72,7 +72,7 @@ bool background_wait_space(vel_engine *e, uint64_t *seen) {
 }
 
 void background_notify_pass(vel_engine *e, pass_event event) {
-    pthread_mutex_lock(&e->wake_lock);
+    leaf_lock(&e->wake_lock);
     if (event == PASS_BEGINS) e->passes_begun++;
     else if (event == PASS_ENDS) e->passes_ended++;
     else e->reclaim_count++;
@@ -81,7 +81,7 @@ void background_notify_pass(vel_engine *e, pass_event event) {
 }
 
 void changes_wake(vel_engine *e) {
-    pthread_mutex_lock(&e->watch_lock);
+    leaf_lock(&e->watch_lock);
     pthread_cond_broadcast(&e->watch_wake);
     pthread_mutex_unlock(&e->watch_lock);
 }

@@ -156,6 +156,7 @@ typedef struct {
 static void change_swap(vel_engine *e, catalog_change *x) {
     catalog_change old = *x;
     pthread_mutex_lock(&e->commit_lock);
+    leaf_lock(&e->lookup_lock);
     if (x->kind == SETS_NAME) {
         catalog_swap_name(e, x->c, &old.name);
     } else if (x->kind == SETS_METADATA) {
@@ -168,6 +169,7 @@ static void change_swap(vel_engine *e, catalog_change *x) {
         old.listed = x->c->listed;
         x->c->listed = x->listed;
     }
+    pthread_mutex_unlock(&e->lookup_lock);
     pthread_mutex_unlock(&e->commit_lock);
     *x = old;
 }
@@ -265,6 +267,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     } else if (atomic_get_relaxed(&e->log.failed)) {
         status = log_refuse(&e->log, error);
     } else {
+        leaf_lock(&e->lookup_lock);
         status = catalog_add(e, e->next_collection_id, level, (const uint8_t *)name,
                              (uint32_t)name_size, &c);
         if (!status) {
@@ -273,15 +276,20 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
             c->listed = false;
             status = catalog_init_metadata(c, metadata, metadata_size);
         }
+        pthread_mutex_unlock(&e->lookup_lock);
     }
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = list_collection(e, c, true, error);
     pthread_mutex_lock(&e->commit_lock);
     if (c && !status) {
+        leaf_lock(&e->lookup_lock);
         atomic_set_release(&c->dropped, 0);
+        pthread_mutex_unlock(&e->lookup_lock);
     } else if (c) {  /* no other thread has seen it, and it is last in both lists */
+        leaf_lock(&e->lookup_lock);
         e->alive_count--;
         e->collection_count--;
+        pthread_mutex_unlock(&e->lookup_lock);
         table_close(&c->table);
         slab_uncharge(&e->slab, catalog_own_memory(c->name_size));
         partitions_close(c);
@@ -377,8 +385,10 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
 
 void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
+    leaf_lock(&e->lookup_lock);
     atomic_set_release(&c->dropped, 1);
     catalog_remove(e, c);
+    pthread_mutex_unlock(&e->lookup_lock);
     waiters_wake_all(e, c);
     atomic_set_relaxed(&e->keyspaces.stale, true);
 }

@@ -163,6 +163,7 @@ static uint64_t pin_oldest(void) {
 }
 
 void epoch_wait(void) {
+    assert_may_block();
     uint64_t now = epoch_advance(false);
     while (pin_oldest() < now) sched_yield();
 }

@@ -374,12 +374,10 @@ typedef struct {
     uint32_t count;           /* out: the number of records, consecutive and 8-aligned; nearly
                                * always 1, or 0 if the document was deleted or has expired */
 } index_read;
-/* Copy the documents of many hashes into *arena, as engine_read_many does. With `attached` the
- * caller holds the GIL, and a cold record causes VEL_BUSY; otherwise the call runs without the GIL
- * and reads the disk. `locked`: the caller holds commit_lock. Also returns VEL_NOT_FOUND if the
- * collection was dropped, and VEL_E_*. */
+/* Copy the documents of many hashes into *arena, as engine_read_many does. `locked`: the caller
+ * holds commit_lock. Also returns VEL_NOT_FOUND if the collection was dropped, and VEL_E_*. */
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
-                              bool attached, bool locked, vel_buffer *arena, vel_error *error);
+                              call_mode mode, bool locked, vel_buffer *arena, vel_error *error);
 
 /* Prefetch for documents that will soon be read in this order: the first document, whose slot an
  * earlier call has prefetched, and the slots of the others. Requires commit_lock. */

@@ -193,7 +193,8 @@ static vel_status read_anywhere(hash_reader *r, bool locked) {
 }
 
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
-                              bool attached, bool locked, vel_buffer *arena, vel_error *error) {
+                              call_mode mode, bool locked, vel_buffer *arena, vel_error *error) {
+    bool attached = mode == MODE_ATTACHED;
     hash_reader r = {.e = e, .c = c, .in_memory = true, .arena = arena, .error = error};
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status;) {
@@ -205,7 +206,7 @@ vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *read
         while (!status && i < end) status = read_resident(&r, &reads[i++]);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
-        if (status == VEL_BUSY && !attached) status = read_anywhere(&r, locked);
+        if (status == VEL_BUSY && mode == MODE_BLOCKING) status = read_anywhere(&r, locked);
     }
     if (e->options.bounded && e->directory) {
         counter_add(&e->cache_hits, r.hits);

@@ -287,7 +287,8 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
 }
 
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            bool attached, vel_buffer *arena, vel_error *error) {
+                            call_mode mode, vel_buffer *arena, vel_error *error) {
+    bool attached = mode == MODE_ATTACHED;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status;) {
         size_t n = count - i < GROUP_SIZE ? count - i : GROUP_SIZE;
@@ -297,7 +298,8 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
         if (!status) status = read_group(e, c, keys + i, n, arena, &i);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
-        if (status == VEL_BUSY && !attached) status = read_anywhere(e, c, &keys[i++], arena, error);
+        if (status == VEL_BUSY && mode == MODE_BLOCKING)
+            status = read_anywhere(e, c, &keys[i++], arena, error);
     }
     return status;
 }
@@ -313,14 +315,6 @@ static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t h
     while ((ref = table_probe_next(&probe, &position)))
         if (block_is_cold(e, slab_at(&e->slab, ref))) return true;
     return partition_is_nonresident(c, hash) && !table_has_tag(&c->table, hash);
-}
-
-bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash) {
-    if (!atomic_get_relaxed(&e->has_cold)) return false;
-    epoch_slot *slot = epoch_pin_take();
-    bool cold = !engine_readable(e, c) && may_be_cold(e, c, hash);
-    epoch_pin_give(slot);
-    return cold;
 }
 
 /* Remove the writes whose ids the tag filter proves to be new. Returns the number that remain. */

@@ -21,8 +21,6 @@ vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, con
 /* Whether an id exists. Returns and requires the same as engine_read. */
 vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                       size_t id_size);
-/* Whether a read or write of this document may block on the disk. Call without the GIL. */
-bool engine_may_read_disk(const vel_engine *e, const vel_collection *c, uint64_t hash);
 /* Prefetch the slot of an id. Later, once the slot is in the CPU cache, prefetch its record, or the
  * memory that an insert reads. Both require an attached thread state. */
 void engine_prefetch_slot(const vel_engine *e, const vel_collection *c, uint64_t hash);
@@ -34,11 +32,9 @@ typedef struct {
     uint64_t hash;             /* out */
     size_t at;                 /* out: offset + 1 in the arena, 0: absent */
 } vel_key;
-/* Copy many records into *arena, 8-byte aligned. If `attached` is set, the thread has an attached
- * thread state, and a cold record causes VEL_BUSY. Otherwise the call runs without the GIL and
- * reads the disk. */
+/* Copy many records into *arena, 8-byte aligned. */
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            bool attached, vel_buffer *arena, vel_error *error);
+                            call_mode mode, vel_buffer *arena, vel_error *error);
 
 /* Read and verify the operation that a block's header points to, and append it to *out. *at
  * receives the offset of its record in *out. Requires: pinned, or commit_lock. */

@@ -149,6 +149,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->record_offset = e->options.bounded ? 16 : e->directory ? 8 : 0;
     mutex_begin(&e->commit_lock);
     mutex_begin(&e->catalog_lock);
+    pthread_mutex_init(&e->lookup_lock, NULL);
     pthread_mutex_init(&e->compaction_lock, NULL);
     pthread_mutex_init(&e->reap_lock, NULL);
     pthread_mutex_init(&e->manifest_lock, NULL);
@@ -257,6 +258,7 @@ void engine_free(vel_engine *e) {
     free(e->calls);
     pthread_mutex_destroy(&e->commit_lock);
     pthread_mutex_destroy(&e->catalog_lock);
+    pthread_mutex_destroy(&e->lookup_lock);
     pthread_mutex_destroy(&e->compaction_lock);
     pthread_mutex_destroy(&e->reap_lock);
     pthread_mutex_destroy(&e->manifest_lock);

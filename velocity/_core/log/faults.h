@@ -51,6 +51,7 @@ int call_begin_armed(file_call *c, uint32_t how, fault_point point, const char *
 
 /* Begin a call. Returns the errno to inject, or 0. */
 VEL_INLINE int call_begin(file_call *c, fault_point point, const char *path, const char *to) {
+    assert_may_block();
     c->watcher = NULL;
     c->flags = 0;
     uint32_t how = atomic_get_relaxed(&faults_armed) & (WATCHED | 1u << point);

@@ -167,10 +167,9 @@ VEL_INLINE uint64_t log_prealloc_size(const vel_log *log) {
     return size < LOG_PREALLOC_MAX ? size : LOG_PREALLOC_MAX;
 }
 /* Reserve space for a frame of `size` bytes at *to, in preallocated mapped memory. Starts a new
- * segment if the active one is full. With `nonblock`, returns VEL_BUSY instead of making a system
- * call that can block. Even without it, returns VEL_BUSY while log_preallocate is running or too
- * many segments wait to be sealed: then call log_wait_space. On error nothing has changed. Requires
- * commit_lock. */
+ * segment if the active one is full. Returns VEL_LOG_FULL while log_preallocate is running or too
+ * many segments wait to be sealed, and with `nonblock` instead of making a system call that can
+ * block. On error nothing has changed. Requires commit_lock. */
 VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                                 vel_error *error) {
     log_requires_lock(log);
@@ -184,7 +183,7 @@ VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint
 vel_status log_recover_store(vel_log *log, vel_error *error);
 /* Check that the frame written at the address from log_begin, which the caller has sealed with
  * seq + 1, reached the file: a mapped write can fail on a full disk (mapped.h). Returns VEL_OK;
- * VEL_BUSY: retry from log_begin; or VEL_E_IO. Requires commit_lock. */
+ * VEL_LOG_FULL: retry from log_begin; or VEL_E_IO. Requires commit_lock. */
 VEL_INLINE vel_status log_check_stored(vel_log *log, vel_error *error) {
     log_requires_lock(log);
     return mapped_lost(log->active->map) ? log_recover_store(log, error) : VEL_OK;
@@ -220,7 +219,7 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock);
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock);
 /* Wait for a running log_preallocate to finish. Requires: commit_lock is not held. */
 void log_prealloc_wait(vel_log *log);
-/* After VEL_BUSY, wait until log_begin may be retried. Requires: commit_lock is not held. */
+/* After VEL_LOG_FULL, wait until log_begin may be retried. Requires: commit_lock is not held. */
 vel_status log_wait_space(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
 /* Allocate an id for a file other than the next active segment. This drops a preallocated segment,
  * because later segments must have higher ids. */

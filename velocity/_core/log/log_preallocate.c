@@ -204,11 +204,11 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
         return vel_fail(error, VEL_E_TOO_LARGE, 0, NULL, 0,
                         "a batch must be at most 1 GiB, got %llu bytes. Split it into smaller ones",
                         (unsigned long long)size);
-    if (nonblock) return VEL_BUSY;
+    if (nonblock) return VEL_LOG_FULL;
     vel_segment *s = log->active;
     bool begins = !s || s->tail + size > s->map_size;
-    if (begins && must_seal_first(log)) return VEL_BUSY;
-    if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_BUSY;
+    if (begins && must_seal_first(log)) return VEL_LOG_FULL;
+    if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_LOG_FULL;
     vel_status status;
     if (begins) status = segment_begin(log, size, error);
     else status = segment_grow(log, size, error);
@@ -247,7 +247,7 @@ vel_status log_recover_store(vel_log *log, vel_error *error) {
     s->ready = s->tail;
     log->lost_stores = log->lost_seq == log->seq ? log->lost_stores + 1 : 1;
     log->lost_seq = log->seq;
-    return VEL_BUSY;
+    return VEL_LOG_FULL;
 }
 
 bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock) {

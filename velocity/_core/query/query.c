@@ -144,11 +144,9 @@ VEL_INLINE bool is_current(const vel_query *q) {
 
 /* Read the documents of entries that were scanned after index_seq had the value `seq`. */
 static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, size_t count,
-                                 bool attached, vel_buffer *records, vel_error *error) {
-    for (size_t i = 0; q->nonblock && i < count; i++)
-        if (engine_may_read_disk(q->e, q->c, reads[i].hash)) return VEL_BUSY;
+                                 call_mode mode, vel_buffer *records, vel_error *error) {
     vel_status status =
-        engine_read_hashes(q->e, q->c, reads, count, attached, q->locked, records, error);
+        engine_read_hashes(q->e, q->c, reads, count, mode, q->locked, records, error);
     __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
     q->stable = !(seq % 2) && atomic_get_relaxed(&q->e->index_seq) == seq;
     return status;
@@ -204,14 +202,13 @@ static size_t slice_size(const vel_query *q) {
     return size < QUERY_SLICE ? (size_t)size : QUERY_SLICE;
 }
 
-/* Read the next entries of a range, faulting them in if necessary. If `attached`, returns VEL_BUSY
- * instead of reading the disk. */
+/* Read the next entries of a range, faulting them in if the mode allows it. */
 static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capacity, size_t *count,
-                       bool attached, vel_error *error) {
+                       call_mode mode, vel_error *error) {
     for (;;) {
         vel_status status = merged ? query_merge_scan(q->merge, &q->cursor, hashes, capacity, count)
                                    : index_scan(&q->cursor, hashes, capacity, count, NULL);
-        if (vel_likely(status != VEL_BUSY) || attached || q->nonblock) return status;
+        if (vel_likely(status != VEL_BUSY) || mode != MODE_BLOCKING) return status;
         status = merged ? query_merge_fault_in(q->merge, q->e, &q->cursor, q->locked, error)
                         : index_fault_in_next(q->e, &q->cursor, q->locked, error);
         if (status) return status;
@@ -220,7 +217,7 @@ static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capac
 
 /* Read a slice's documents into q->slice. Returns VEL_NOT_FOUND at the end of the range. */
 static vel_status read_slice(vel_query *q, const query_range *range, index_read *reads,
-                             size_t *count, bool attached, vel_error *error) {
+                             size_t *count, call_mode mode, vel_error *error) {
     uint64_t hashes[QUERY_SLICE];
     const query_source *s = &q->sources[q->source];
     if (!q->positioned) {
@@ -233,7 +230,7 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
     before.last_size = q->cursor.last_size;
     memcpy(before.last, q->cursor.last, q->cursor.last_size);
     uint64_t seq = atomic_get_acquire(&q->e->index_seq);
-    vel_status status = scan(q, s->merged, hashes, slice_size(q), count, attached, error);
+    vel_status status = scan(q, s->merged, hashes, slice_size(q), count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     if (!*count) return VEL_NOT_FOUND;
@@ -244,7 +241,7 @@ static vel_status read_slice(vel_query *q, const query_range *range, index_read 
     *count = kept;
     q->slice.size = 0;
     if (!*count) return VEL_OK;
-    status = read_documents(q, seq, reads, *count, attached, &q->slice, error);
+    status = read_documents(q, seq, reads, *count, mode, &q->slice, error);
     if (status == VEL_NOT_FOUND) return VEL_MISMATCH;  /* the collection was dropped */
     if (status == VEL_BUSY) {
         q->cursor.done = false;
@@ -280,7 +277,7 @@ static vel_status evaluate_slice(vel_query *q, const query_range *range, const i
 }
 
 /* Add the hashes of one slice of `other` to other_set. */
-static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
+static vel_status read_other(vel_query *q, call_mode mode, vel_error *error) {
     uint64_t hashes[QUERY_SLICE];
     size_t count = 0;
     if (q->other_range == q->other->range_count) {
@@ -294,7 +291,7 @@ static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
                           range->end_size, false);
     q->positioned = true;
     vel_status status = set_reserve(&q->other_set);
-    if (!status) status = scan(q, false, hashes, QUERY_SLICE, &count, attached, error);
+    if (!status) status = scan(q, false, hashes, QUERY_SLICE, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(q->other->index) != q->other->multikey) return VEL_MISMATCH;
     for (size_t i = 0; i < count; i++) set_add(&q->other_set, hashes[i]);
@@ -309,7 +306,7 @@ static vel_status read_other(vel_query *q, bool attached, vel_error *error) {
 /* Fast path for limit 1: the first entry usually matches, so no slice is built. A claim from a
  * queue also prefetches the following documents, which are needed next and are unlikely to be in
  * the CPU cache. */
-static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
+static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     const query_source *s = q->sources;
     const query_range *range = s->ranges;
     index_read read;
@@ -318,7 +315,7 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
     uint64_t seq = atomic_get_acquire(&q->e->index_seq);
-    vel_status status = scan(q, false, hashes, capacity, &count, attached, error);
+    vel_status status = scan(q, false, hashes, capacity, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     q->done = !count;
@@ -326,7 +323,7 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     read.hash = hashes[0];
     if (count > 1) engine_prefetch_hashes(q->e, q->c, hashes + 1, count - 1);
     q->records.size = 0;  /* VEL_BUSY may have left some */
-    status = read_documents(q, seq, &read, 1, attached, &q->records, error);
+    status = read_documents(q, seq, &read, 1, mode, &q->records, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     q->first_only = false;
     q->positioned = read.count < 2 && count == 1;  /* else rescan from the start */
@@ -338,12 +335,12 @@ static vel_status read_first(vel_query *q, bool attached, vel_error *error) {
     return status;
 }
 
-vel_status query_step(vel_query *q, bool attached, vel_error *error) {
-    if (q->first_only) return read_first(q, attached, error);
+vel_status query_step(vel_query *q, call_mode mode, vel_error *error) {
+    if (q->first_only) return read_first(q, mode, error);
     if (limits_check() || limits_hold(q->records.size)) return VEL_E_STOPPED;
     index_read reads[QUERY_SLICE];
     size_t count = 0;
-    if (!q->other_read) return read_other(q, attached, error);
+    if (!q->other_read) return read_other(q, mode, error);
     if (q->entry_limit && q->keys_examined > q->entry_limit) return VEL_MISMATCH;
     const query_range *range = remaining(q) ? range_at(q) : NULL;
     if (!range) {
@@ -351,7 +348,7 @@ vel_status query_step(vel_query *q, bool attached, vel_error *error) {
         return VEL_OK;
     }
     vel_status status = q->distinct ? set_ensure(&q->seen) : VEL_OK;
-    if (!status) status = read_slice(q, range, reads, &count, attached, error);
+    if (!status) status = read_slice(q, range, reads, &count, mode, error);
     if (!status) {
         status = evaluate_slice(q, range, reads, count, error);
         q->done = !remaining(q);
@@ -371,7 +368,7 @@ vel_status query_choose(void *context, vel_write *write, vel_error *error) {
     vel_status status = VEL_OK;
     restart(q);  /* the lock was released after any earlier call */
     q->locked = true;
-    while (!status && !q->records.size && !q->done) status = query_step(q, q->attached, error);
+    while (!status && !q->records.size && !q->done) status = query_step(q, q->mode, error);
     if (status) return status;
     if (!q->records.size) return VEL_NOT_FOUND;
     const uint8_t *record = q->records.data;

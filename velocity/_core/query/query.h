@@ -58,11 +58,10 @@ typedef struct {
     size_t source_count;
     const query_source *other;  /* if not NULL, documents must also have an entry there */
     bool reverse, recheck, distinct, count_only;
-    bool attached;              /* for query_choose: the GIL is held */
+    call_mode mode;             /* for query_choose */
     bool entered;               /* the caller has called engine_enter, and calls engine_leave
                                  * afterwards if this is still set */
     bool locked;                /* set by query_choose: commit_lock is held */
-    bool nonblock;              /* without the GIL: data on disk causes VEL_BUSY all the same */
     bool stable;                /* no index changed while the current slice was read */
     vel_filter *filter;         /* NULL: everything in the ranges matches */
     uint64_t skip, limit;
@@ -96,12 +95,11 @@ VEL_INLINE void query_clear(vel_query *q) {
 /* Start a query whose inputs are set. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status query_open(vel_query *q);
 void query_close(vel_query *q);
-/* Advance the query by one step, and set q->done at the end. With `attached` the caller holds the
- * GIL, and data on disk causes VEL_BUSY with no progress lost: call again without the GIL.
- * Requires: the filter needs no Python, or `attached`. Returns VEL_OK; VEL_BUSY; VEL_MISMATCH if
- * the query must be planned again, because it reached the entry limit, an index was dropped or its
- * multikey fields changed; VEL_E_PYTHON with an exception; VEL_E_*. */
-vel_status query_step(vel_query *q, bool attached, vel_error *error);
+/* Advance the query by one step, and set q->done at the end. Requires: the filter needs no Python,
+ * or MODE_ATTACHED. Returns VEL_OK; VEL_BUSY with no progress lost; VEL_MISMATCH if the query must
+ * be planned again, because it reached the entry limit, an index was dropped or its multikey fields
+ * changed; VEL_E_PYTHON with an exception; VEL_E_*. */
+vel_status query_step(vel_query *q, call_mode mode, vel_error *error);
 
 /* Whether a distinct query has examined the documents with this hash. */
 bool query_has_visited(const vel_query *q, uint64_t hash);

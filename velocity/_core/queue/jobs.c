@@ -59,10 +59,6 @@ static vel_status merge_input(const job_input *job, const own_fields *own, vel_b
     return status;
 }
 
-static int apply_flags(const vel_queue *q) {
-    return q->mode == QUEUE_ATTACHED ? APPLY_NONBLOCK : 0;
-}
-
 static vel_status finish_write(vel_queue *q, vel_status status, const vel_outcome *outcome) {
     if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
     if (!status) q->seq = outcome->seq;
@@ -102,13 +98,13 @@ vel_status jobs_put(vel_queue *q, const job_input *jobs, uint32_t count, put_opt
     vel_write few[SHORT_WRITES], *writes = few;
     vel_outcome outcome = {0};
     int64_t now = clock_wall_ns();
-    if (count > SHORT_WRITES && q->mode != QUEUE_BLOCKING) return VEL_BUSY;
+    if (count > SHORT_WRITES && q->mode != MODE_BLOCKING) return VEL_BUSY;
     if (count > SHORT_WRITES && !(writes = malloc(count * sizeof *writes))) return VEL_E_NOMEM;
     buffer_borrow(&bodies, stack, sizeof stack);
     vel_status status = build_puts(q, jobs, count, options, now, writes, &bodies);
     if (!status)
         status = finish_write(
-            q, engine_apply(q->e, writes, count, now, apply_flags(q), &outcome, q->error),
+            q, engine_apply(q->e, writes, count, now, apply_flags(q->mode), &outcome, q->error),
             &outcome);
     *inserted = !status;
     buffer_free(&bodies);
@@ -132,7 +128,7 @@ static vel_status run_step(step *s, vel_choose choose, void *context) {
     vel_write w;
     write_begin(&w, q->c, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     s->now = clock_wall_ns();
-    int flags = apply_flags(q) | APPLY_NO_WAIT;  /* Python waits for space on a full disk */
+    int flags = apply_flags(q->mode) | APPLY_NO_WAIT;  /* Python waits for space on a full disk */
     return finish_write(
         q, engine_apply_chosen(q->e, &w, choose, context, s->now, flags, &outcome, q->error),
         &outcome);
@@ -229,7 +225,7 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
                       uint32_t *claimed) {
     claiming x;  /* too large to clear */
     vel_status status = VEL_OK;
-    bool blocks = q->mode == QUEUE_BLOCKING;
+    bool blocks = q->mode == MODE_BLOCKING;
     if (options->count > 1 && !blocks) return VEL_BUSY;  /* a later step could not be repeated */
     x.s.q = q;
     x.o = options;

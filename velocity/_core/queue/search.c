@@ -4,12 +4,14 @@
 #include "keydir/read.h"
 #include "value/value_key.h"
 
+#define ENTRIES_SHORT 1024u  /* of expired jobs, which a call that must not block may skip */
+
 /* A scan of the entries that begin with a prefix, or of those between two due times. */
 typedef struct {
     index_cursor cursor;
     vel_buffer key;  /* of the current entry: u32 size and bytes */
     uint64_t hash;
-    uint32_t prefix_size;
+    uint32_t prefix_size, examined;
     uint8_t from[INDEX_KEY_MAX], to[INDEX_KEY_MAX + INDEX_AFTER], key_bytes[4 + INDEX_KEY_MAX];
 } entries;
 
@@ -39,6 +41,7 @@ static void entries_open(entries *s, vel_index *ix, size_t from_size, size_t to_
                       (uint32_t)to_size + INDEX_AFTER, false);
     buffer_borrow(&s->key, s->key_bytes, sizeof s->key_bytes);
     s->prefix_size = (uint32_t)from_size;
+    s->examined = 0;
 }
 
 /* Scan the ready jobs of a topic, or all if `topic` is NULL. */
@@ -66,9 +69,10 @@ static void open_timers(entries *s, vel_queue *q, int64_t until) {
 
 static vel_status entries_next(entries *s, vel_queue *q) {
     size_t count;
+    if (q->mode != MODE_BLOCKING && ++s->examined > ENTRIES_SHORT) return VEL_BUSY;
     s->key.size = 0;
     vel_status status = index_scan(&s->cursor, &s->hash, 1, &count, &s->key);
-    if (status == VEL_BUSY && q->mode == QUEUE_BLOCKING) {
+    if (status == VEL_BUSY && q->mode == MODE_BLOCKING) {
         status = index_fault_in_next(q->e, &s->cursor, true, q->error);
         if (!status) status = index_scan(&s->cursor, &s->hash, 1, &count, &s->key);
     }
@@ -83,10 +87,9 @@ typedef bool (*job_test)(const found_job *job, const void *context);
 static vel_status read_job(vel_queue *q, uint64_t hash, job_test test, const void *context,
                            found_job *out) {
     index_read read = {.hash = hash};
-    if (q->mode == QUEUE_NO_DISK && engine_may_read_disk(q->e, q->c, hash)) return VEL_BUSY;
     out->bytes.size = 0;
-    vel_status status = engine_read_hashes(q->e, q->c, &read, 1, q->mode == QUEUE_ATTACHED, true,
-                                           &out->bytes, q->error);
+    vel_status status =
+        engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
     for (size_t at = read.at; !status && read.count--; at += vel_align8(out->record.size)) {
         record_read(out->bytes.data + at, &out->record);
         out->body = (job_body){q->c->names, out->record.body, out->record.body_size};

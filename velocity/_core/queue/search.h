@@ -8,17 +8,11 @@
 #include "db/engine.h"
 #include "index/index.h"
 
-typedef enum {
-    QUEUE_BLOCKING,
-    QUEUE_NO_DISK,   /* on an event loop: a read from disk causes VEL_BUSY */
-    QUEUE_ATTACHED   /* with the GIL: so does a wait for commit_lock */
-} queue_mode;
-
 /* The state of one call on a queue. */
 typedef struct {
     vel_engine *e;
     vel_collection *c;
-    queue_mode mode;
+    call_mode mode;
     vel_error *error;
     uint64_t seq;    /* of its last write, for engine_wait_synced; 0: none */
     vel_index *ready, *topics, *timers;  /* valid until commit_lock is released */

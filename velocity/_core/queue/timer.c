@@ -10,13 +10,13 @@
 
 static int64_t earlier(int64_t a, int64_t b) { return a < b ? a : b; }
 
-/* The outcome of a wait at this moment. With WAIT_NOTHING, *due is the next due time. */
-static wait_outcome outcome_now(vel_queue *q, job_topics topics, int64_t *due) {
-    *due = INT64_MAX;
-    if (queue_find_indexes(q) || queue_has_ready(q, topics) != VEL_NOT_FOUND) return WAIT_READY;
-    vel_status status = queue_next_due(q, due);
-    if (status && status != VEL_NOT_FOUND) return WAIT_READY;
-    return *due <= engine_now(q->e) ? WAIT_DUE : WAIT_NOTHING;
+/* Returns VEL_NOT_FOUND, with the next due time in *due, if no job of these topics is ready. */
+static vel_status outlook(vel_queue *q, job_topics topics, int64_t *due) {
+    vel_status status = queue_find_indexes(q);
+    if (!status) status = queue_has_ready(q, topics);
+    if (status != VEL_NOT_FOUND) return status;
+    status = queue_next_due(q, due);
+    return status ? status : VEL_NOT_FOUND;
 }
 
 /* --- the thread. It holds commit_lock, except while it sleeps or writes. ---------------------- */
@@ -64,7 +64,8 @@ static void examine(vel_engine *e, vel_collection *c, int64_t now) {
         offer_again(&q);
     }
     all->due = INT64_MAX;
-    if (queue_next_due(&q, &all->due) < 0 || all->due <= engine_now(e)) {
+    vel_status status = queue_next_due(&q, &all->due);
+    if ((status && status != VEL_NOT_FOUND) || all->due <= engine_now(e)) {
         all->due = INT64_MAX;  /* until the recheck that follows the wake-up */
         if (all->first) waiters_wake(e, all->first, WAIT_DUE);
     }
@@ -117,18 +118,23 @@ static bool timer_runs(vel_engine *e) {
 
 /* --- other threads ---------------------------------------------------------------------------- */
 
-void job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w) {
+bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode) {
     vel_error error;
-    vel_queue q = {.e = e, .c = c, .error = &error};
-    int64_t due;
+    vel_queue q = {.e = e, .c = c, .mode = mode, .error = &error};
+    int64_t due = INT64_MAX;
+    bool begun = true;
     error_begin(&error);
-    pthread_mutex_lock(&e->commit_lock);
+    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return false;
     w->collection = NULL;
-    wait_outcome outcome = e->job_timer.stopped ? WAIT_READY : outcome_now(&q, w->topics, &due);
-    if (outcome != WAIT_NOTHING || w->deadline <= clock_monotonic_ns()) w->wake(w, outcome);
+    vel_status status = e->job_timer.stopped ? VEL_E_CLOSED : outlook(&q, w->topics, &due);
+    if (status == VEL_BUSY && mode != MODE_BLOCKING) begun = false;
+    else if (status != VEL_NOT_FOUND) w->wake(w, WAIT_READY);
+    else if (due <= engine_now(e)) w->wake(w, WAIT_DUE);
+    else if (w->deadline <= clock_monotonic_ns()) w->wake(w, WAIT_NOTHING);
     else if (timer_runs(e)) waiters_add(e, c, w, due);
     else w->wake(w, WAIT_READY);  /* without a timer, the consumer polls */
     pthread_mutex_unlock(&e->commit_lock);
+    return begun;
 }
 
 void job_wait_end(vel_engine *e, vel_waiter *w) {

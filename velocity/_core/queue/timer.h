@@ -12,8 +12,9 @@
 #include "db/engine.h"
 
 /* Wait for a job. The waiter's `topics`, `deadline` and `wake` must be set. Unless the outcome is
- * known, or the deadline has passed, it is woken after this returns. May read an index page. */
-void job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w);
+ * known, or the deadline has passed, it is woken after this returns. Returns false, with nothing
+ * done, if the mode forbids waiting for the lock or reading an index page. */
+bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode);
 /* Wake a waiter with WAIT_NOTHING, unless it has been woken. Either way `wake` has returned. */
 void job_wait_end(vel_engine *e, vel_waiter *w);
 /* Wake all waiters and stop the timer, when the engine closes. */

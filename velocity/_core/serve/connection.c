@@ -157,7 +157,7 @@ static void wait_for_sync(vel_server *s, vel_connection *c, const vel_message *m
     job->seq = seq;
     job->synced = true;
     job->timing = timing;
-    put_job(s, c, &s->synced, job);
+    put_job(s, c, &s->synced.queue, job);
 }
 
 /* End the reply that begins at `at`. That of a slow query is sent after Python has logged it. */
@@ -175,7 +175,7 @@ static void end_reply(vel_server *s, vel_connection *c, const vel_message *m, si
     }
 }
 
-/* Handle a fast path request on the server thread. A slow request goes to the `slow` queue. A
+/* Handle a fast path request on the server thread. One that would block goes to a worker. A
  * failed one goes to the `calls` queue, where Python repeats it and raises the error. */
 static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m) {
     vel_engine *e = s->handler->engine;
@@ -193,7 +193,7 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
     status = frame_begin(&c->out, &at);
     if (!status) {
         mark_enter(mark_of(s, (uint32_t)(c - s->slots)));
-        status = server_handle(s, m, c->checked, true, &c->out, &result, &timing, &error);
+        status = server_handle(s, m, c->checked, MODE_NONBLOCK, &c->out, &result, &timing, &error);
         mark_leave();
         if (status) c->out.size = at;
         else if (result.seq && e->options.sync_writes) {
@@ -205,7 +205,7 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
     if (!status) {
         end_reply(s, c, m, at, timing);
     } else if (status == VEL_BUSY) {
-        enqueue(s, c, &s->slow, m);
+        enqueue(s, c, result.reads ? &s->reads.queue : &s->writes.queue, m);
     } else if (status == VEL_END) {
         enqueue(s, c, NULL, m);
     } else if (status == VEL_E_INVALID) {
@@ -352,7 +352,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
         parked_begin(s, c, job);
         return;
     }
-    if (job == c->parked) parked_end(s, c);
+    if (job == c->parked) c->parked = NULL;
     if (!job->mail) c->open--;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);

@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #define RECEIVE_BYTES ((size_t)64 << 10)   /* per recv call */
+#define POOL_THREADS_MAX 4u
 
 typedef struct vel_mail vel_mail;
 
@@ -43,6 +44,14 @@ typedef struct {
     vel_mail *mail;        /* its mailbox, or that of the slot's previous connection; NULL: none */
 } vel_connection;
 
+/* A job queue, and the threads of the core that serve it. */
+typedef struct {
+    vel_server *server;
+    vel_job_queue queue;
+    pthread_t threads[POOL_THREADS_MAX];
+    uint32_t count;
+} worker_pool;
+
 struct vel_server {
     vel_handler *handler;
     vel_statements *statements;
@@ -63,10 +72,9 @@ struct vel_server {
     int64_t accept_again;             /* monotonic ns; 0: accepting */
     size_t held;                      /* bytes of requests received and not yet answered */
     uint64_t requests, refused;       /* atomic */
-    vel_job_queue slow, synced, calls, control, done;
-    pthread_t thread, syncer, slow_threads[4];
-    uint32_t slow_count;
-    bool syncs;                       /* the syncer thread exists */
+    worker_pool reads, writes, waits, synced;
+    vel_job_queue calls, control, done;
+    pthread_t thread;
     struct vel_server *next;          /* for forks (server_fork.c) */
     uint8_t buffer[RECEIVE_BYTES];
 };
@@ -84,25 +92,26 @@ VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
 
 /* Pass a request to handle_request, handle_transaction, handle_queue or handle_query. */
 VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t checked,
-                                    bool nonblock, vel_buffer *out, handler_result *result,
+                                    call_mode mode, vel_buffer *out, handler_result *result,
                                     query_timing *timing, vel_error *error) {
     timing->start = 0;
+    result->reads = m->kind == FRAME_READ;
     if (m->kind != FRAME_CALL)
-        return handle_request(s->handler, m->kind, m->payload, m->size, nonblock, out, result,
-                              error);
+        return handle_request(s->handler, m->kind, m->payload, m->size, mode, out, result, error);
     transaction_request request;
     if (transaction_request_read(m->payload, m->size, &request)) {
         result->applied = false;
         if (request.call == TRANSACTION_COMMIT && checked & CHECK_WRITES) return VEL_MISMATCH;
-        return handle_transaction(s->handler, &request, nonblock, out, result, error);
+        return handle_transaction(s->handler, &request, mode, out, result, error);
     }
     queue_request call;
     if (queue_request_read(m->payload, m->size, &call)) {
         result->applied = false;
         if (queue_request_writes(&call) && checked & CHECK_WRITES) return VEL_MISMATCH;
-        return handle_queue(s->handler, &call, nonblock, out, result, error);
+        return handle_queue(s->handler, &call, mode, out, result, error);
     }
-    int flags = (nonblock ? QUERY_NONBLOCK : 0) | (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
+    int flags = (mode == MODE_BLOCKING ? 0 : QUERY_NONBLOCK) |
+                (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
     return handle_query(s->statements, m->payload, m->size, flags, out, result, timing);
 }
 
@@ -125,7 +134,7 @@ VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t slot) {
     return s->marks ? &s->marks[slot] : NULL;
 }
 
-/* workers.c: the threads of the `slow` and `synced` job queues. */
+/* workers.c: the worker pools. */
 vel_status workers_start(vel_server *s);
 void workers_stop(vel_server *s);
 /* Execute a job, with the reply in job->reply. Returns as server_handle does. Any thread. Requires:
@@ -138,8 +147,10 @@ vel_job_queue *job_complete(vel_server *s, vel_job *job);
 /* parked.c: waits for the jobs of a queue, which use no thread. A connection has at most one. */
 /* Park a wait. Its job arrives in the `done` queue when it ends. */
 void parked_begin(vel_server *s, vel_connection *c, vel_job *job);
-/* End the connection's wait, if it has one. No other thread uses its job afterwards. */
+/* Request the end of the connection's wait, if it has one. */
 void parked_end(vel_server *s, vel_connection *c);
+/* The thread of the `waits` pool. There must be only one, so that a wait begins before it ends. */
+void *parked_main(void *context);
 
 /* mail.c: mailboxes, one for each connection that requests one. */
 void mail_open(vel_server *s, vel_connection *c, uint32_t request);

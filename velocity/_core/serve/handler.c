@@ -46,37 +46,40 @@ static uint32_t index_of(const vel_handler *a, uint32_t id) {
     return low;
 }
 
-/* Acquire a collection on its first use, and insert it at index `at`. Requires the lock. */
-static vel_status acquire(vel_handler *a, uint32_t id, uint32_t at) {
-    if (array_reserve(a->collections, a->count, a->capacity, 1, 16)) return VEL_E_NOMEM;
-    vel_engine *e = a->engine;
-    pthread_mutex_lock(&e->commit_lock);
-    vel_collection *c = catalog_by_id(e, id);
-    if (c) collection_hold(c);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (!c) return VEL_NOT_FOUND;
+/* The collection with this id if the handler has a reference to it. Requires the lock. */
+static vel_collection *known(const vel_handler *a, uint32_t id) {
+    uint32_t at = index_of(a, id);
+    return at < a->count && a->collections[at]->id == id ? a->collections[at] : NULL;
+}
+
+/* Acquire a collection on its first use. Requires the lock, and releases it for the lookup, which
+ * may block. A reference cannot be released without the GIL, so its entry is reserved first, and
+ * concurrent first uses each keep their own. */
+static vel_status acquire(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out) {
+    if (array_reserve(a->collections, a->count, a->capacity, a->active, 16)) return VEL_E_NOMEM;
+    pthread_mutex_unlock(&a->lock);
+    vel_status status = catalog_find_id(a->engine, id, mode, out);
+    leaf_lock(&a->lock);
+    if (status) return status;
+    uint32_t at = index_of(a, id);
     memmove(a->collections + at + 1, a->collections + at, (a->count - at) * sizeof *a->collections);
-    a->collections[at] = c;
+    a->collections[at] = *out;
     a->count++;
     return VEL_OK;
 }
 
-vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out) {
-    vel_status status = VEL_OK;
-    pthread_mutex_lock(&a->lock);
-    uint32_t at = index_of(a, id);
-    if (at == a->count || a->collections[at]->id != id) status = acquire(a, id, at);
-    if (!status && collection_dropped(a->collections[at])) status = VEL_NOT_FOUND;
-    if (!status) {
-        *out = a->collections[at];
-        a->active++;
-    }
+vel_status handler_enter(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out) {
+    leaf_lock(&a->lock);
+    a->active++;
+    vel_status status = (*out = known(a, id)) ? VEL_OK : acquire(a, id, mode, out);
+    if (!status && collection_dropped(*out)) status = VEL_NOT_FOUND;
+    if (status) a->active--;
     pthread_mutex_unlock(&a->lock);
     return status;
 }
 
 void handler_leave(vel_handler *a) {
-    pthread_mutex_lock(&a->lock);
+    leaf_lock(&a->lock);
     a->active--;
     pthread_mutex_unlock(&a->lock);
 }
@@ -88,7 +91,7 @@ typedef struct {
     vel_collection *collection;
     fast_path_request request;
     uint32_t known;        /* names that the client has when it receives the reply */
-    bool nonblock;         /* must not wait for the disk */
+    call_mode mode;
     vel_call call;         /* for the call statistics; CALL_KINDS: nothing was done */
     vel_buffer *out;
     handler_result *result;
@@ -123,20 +126,12 @@ static vel_status define_names(request_state *q, fast_path_result *verdict) {
     return p == end ? VEL_OK : refuse(q, "invalid field names");
 }
 
-static bool would_wait(const request_state *q, uint64_t hash) {
-    return q->nonblock && engine_may_read_disk(q->a->engine, q->collection, hash);
-}
-
 static vel_status read_ids(request_state *q, vel_key *keys) {
     const fast_path_request *r = &q->request;
     const uint8_t *at = r->items;
-    bool may_wait = atomic_get_relaxed(&q->a->engine->has_cold);
-    for (uint32_t i = 0; i < r->count; i++) {
+    for (uint32_t i = 0; i < r->count; i++)
         if (fast_path_read_id(&at, r->end, &keys[i].id, &keys[i].id_size, &q->result->why))
             return VEL_E_INVALID;
-        if (may_wait && would_wait(q, engine_hash(q->a->engine, keys[i].id, keys[i].id_size)))
-            return VEL_BUSY;
-    }
     return at == r->end ? VEL_OK : refuse(q, "unexpected data after the last id");
 }
 
@@ -149,7 +144,7 @@ static vel_status append_documents(request_state *q, vel_key *keys) {
     q->out->size += 4 * (size_t)count;
     for (uint32_t i = 0; i < count && !status; i += READ_GROUP) {
         uint32_t group = count - i < READ_GROUP ? count - i : READ_GROUP;
-        status = engine_read_many(q->a->engine, q->collection, keys + i, group, false, q->out,
+        status = engine_read_many(q->a->engine, q->collection, keys + i, group, q->mode, q->out,
                                   q->error);
         if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
@@ -189,7 +184,6 @@ static vel_status read_operations(request_state *q, vel_write *writes, int64_t n
             return VEL_E_INVALID;
         w->collection = q->collection;
         w->hash = engine_hash(q->a->engine, w->id, w->id_size);
-        if (would_wait(q, w->hash)) return VEL_BUSY;
         if (w->expiry) w->expiry += now;
     }
     return at == r->end ? VEL_OK : refuse(q, "unexpected data after the last operation");
@@ -223,7 +217,8 @@ static vel_status apply_all(request_state *q, vel_write *writes, fast_path_reply
     if (status) return status;
     q->call = q->request.count > 1 ? CALL_BATCH : calls_kind(writes, flags != 0);
     buffer_borrow(&outcome.current, stack, sizeof stack);
-    status = engine_apply(q->a->engine, writes, q->request.count, now, flags, &outcome, q->error);
+    status = engine_apply(q->a->engine, writes, q->request.count, now, flags | apply_flags(q->mode),
+                          &outcome, q->error);
     if (status == VEL_E_SCHEMA) q->result->failed = writes[outcome.failed];
     if (!status || status == VEL_MISMATCH) {
         q->result->applied = !status;
@@ -268,18 +263,19 @@ static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at
 }
 
 vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          bool nonblock, vel_buffer *out, handler_result *result,
+                          call_mode mode, vel_buffer *out, handler_result *result,
                           vel_error *error) {
-    request_state q = {.a = a, .nonblock = nonblock, .out = out, .result = result, .error = error,
+    request_state q = {.a = a, .mode = mode, .out = out, .result = result, .error = error,
                        .call = CALL_KINDS};
     size_t before = out->size, reply_at;
     result->seq = 0;
     result->applied = false;
     if (fast_path_read_head(data, size, &q.request, &result->why)) return VEL_E_INVALID;
-    if (nonblock && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES)) return VEL_BUSY;
+    if (mode != MODE_BLOCKING && (q.request.count > NONBLOCK_ITEMS || size > NONBLOCK_BYTES))
+        return VEL_BUSY;
     vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
-    status = handler_enter(a, q.request.collection, &q.collection);
+    status = handler_enter(a, q.request.collection, mode, &q.collection);
     uint32_t tag = q.request.name_tag;
     if (!status && tag && tag != fast_path_name_tag(collection_name(q.collection))) {
         handler_leave(a);

@@ -14,7 +14,7 @@
 #include "serve/fast_path.h"
 #include "serve/message.h"
 
-/* The largest request that is handled with `nonblock`. */
+/* The largest request that is handled with MODE_NONBLOCK. */
 #define NONBLOCK_ITEMS 256u
 #define NONBLOCK_BYTES ((size_t)64 << 10)
 
@@ -22,7 +22,7 @@ typedef struct {
     vel_engine *engine;
     bool read_only;                /* writes fail here, and Python raises the error */
     bool transactions;             /* the engine is the entire database: see transaction.h */
-    pthread_mutex_t lock;          /* guards the fields below; taken before commit_lock */
+    pthread_mutex_t lock;          /* guards the fields below; a leaf lock */
     vel_collection **collections;  /* referenced; sorted by id */
     uint32_t count, capacity;
     uint32_t active;               /* requests in progress, which use the collections */
@@ -36,8 +36,8 @@ void handler_release_dropped(vel_handler *a);
 void handler_close(vel_handler *a);
 
 /* Find a collection by its id, for use until handler_leave. Returns VEL_OK; VEL_NOT_FOUND if it
- * does not exist or was dropped; VEL_E_NOMEM. */
-vel_status handler_enter(vel_handler *a, uint32_t id, vel_collection **out);
+ * does not exist or was dropped; VEL_BUSY; VEL_E_NOMEM. */
+vel_status handler_enter(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out);
 void handler_leave(vel_handler *a);
 /* Whether a call's collection is this one, and Python has installed its schema. */
 VEL_INLINE bool handler_may_use(const vel_collection *c, named_collection named) {
@@ -50,14 +50,15 @@ typedef struct {
     vel_write failed;              /* the operation that caused VEL_E_SCHEMA */
     const char *why;               /* VEL_E_INVALID: what is wrong with the request; static */
     bool applied;                  /* with an error: applied, but no memory for the reply */
+    bool reads;                    /* with VEL_BUSY from server_handle: the request only reads */
 } handler_result;
 
 /* Handle a request and append the reply to *out. Returns VEL_OK; VEL_E_INVALID if the request is
  * malformed; VEL_E_*. After an error *out is unchanged, and so is the database unless
- * result->applied is set. With `nonblock` it returns VEL_BUSY, with nothing done, if it would take
- * more than microseconds because the request is large or may read from disk. Without the GIL.
- * Requires: engine_enter. */
+ * result->applied is set. With MODE_NONBLOCK it returns VEL_BUSY, with nothing done, if the request
+ * is large or must wait for a lock or the disk. Without the GIL. Requires: engine_enter. */
 vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          bool nonblock, vel_buffer *out, handler_result *result, vel_error *error);
+                          call_mode mode, vel_buffer *out, handler_result *result,
+                          vel_error *error);
 
 #endif

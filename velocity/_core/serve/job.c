@@ -7,6 +7,7 @@ vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t siz
     job->request = request;
     job->kind = kind;
     job->held = size;
+    job->references = 1;
     if (size && buffer_copy(&job->payload, payload, size)) {
         free(job);
         return NULL;
@@ -15,6 +16,8 @@ vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t siz
 }
 
 void job_free(vel_job *job) {
+    if (__atomic_sub_fetch(&job->references, 1, __ATOMIC_ACQ_REL)) return;
+    if (job->end) job_free(job->end);
     buffer_free(&job->payload);
     buffer_free(&job->reply);
     free(job);
@@ -37,7 +40,7 @@ void job_queue_close(vel_job_queue *l) {
 
 void job_queue_put(vel_job_queue *l, vel_job *job) {
     job->next = NULL;
-    pthread_mutex_lock(&l->lock);
+    leaf_lock(&l->lock);
     if (l->last) l->last->next = job;
     else l->first = job;
     l->last = job;
@@ -49,7 +52,7 @@ void job_queue_put(vel_job_queue *l, vel_job *job) {
 
 vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all) {
     int64_t end = ns > 0 ? clock_monotonic_ns() + ns : 0;
-    pthread_mutex_lock(&l->lock);
+    leaf_lock(&l->lock);
     l->waiting++;
     while (!l->first && !l->ended && ns) {
         if (ns < 0) {
@@ -72,14 +75,14 @@ vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all) {
 }
 
 bool job_queue_is_backlogged(vel_job_queue *l) {
-    pthread_mutex_lock(&l->lock);
+    leaf_lock(&l->lock);
     bool backlogged = l->count >= l->waiting;
     pthread_mutex_unlock(&l->lock);
     return backlogged;
 }
 
 void job_queue_end(vel_job_queue *l) {
-    pthread_mutex_lock(&l->lock);
+    leaf_lock(&l->lock);
     l->ended = true;
     pthread_mutex_unlock(&l->lock);
     pthread_cond_broadcast(&l->wake);

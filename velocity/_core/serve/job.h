@@ -22,6 +22,9 @@ typedef struct vel_job {
     bool waits;            /* it is a wait for jobs, which Python has authorized (parked.c) */
     vel_waiter waiter;     /* while it is parked */
     struct vel_server *server;  /* likewise */
+    struct vel_job *end;   /* owned: the request to end this wait, allocated with it */
+    struct vel_job *ended; /* in such a request: the wait */
+    uint32_t references;   /* atomic: 1, and another while `end` is in a queue */
     size_t held;           /* bytes of the request, as counted in the server's `held` */
     vel_buffer payload;
     vel_buffer reply;
@@ -29,6 +32,7 @@ typedef struct vel_job {
 
 /* Create a job with a copy of the payload. Returns NULL if out of memory. */
 vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t size);
+/* Release a reference, and free the job with the last one. */
 void job_free(vel_job *job);
 
 typedef struct {

@@ -14,32 +14,62 @@ void server_park(vel_server *s, vel_job *job) {
     server_done(s, job);
 }
 
-void parked_begin(vel_server *s, vel_connection *c, vel_job *job) {
-    vel_handler *a = s->handler;
+/* Returns false, with nothing done, if it would block. */
+static bool begin(vel_handler *a, vel_job *job, call_mode mode) {
     vel_collection *collection;
     queue_request r;
+    vel_status status = queue_request_read(job->payload.data, job->payload.size, &r)
+                            ? handler_enter(a, r.collection.number, mode, &collection)
+                            : VEL_E_INVALID;
+    if (status == VEL_BUSY) return false;
+    if (status) {
+        reply(&job->waiter, WAIT_READY);
+        return true;
+    }
+    job->waiter = (vel_waiter){.topics = r.claim.topics, .wake = reply,
+                               .deadline = clock_monotonic_ns() + r.duration};
+    bool begun = job_wait_begin(a->engine, collection, &job->waiter, mode);
+    handler_leave(a);
+    return begun;
+}
+
+void parked_begin(vel_server *s, vel_connection *c, vel_job *job) {
     parked_end(s, c);
     if (job->mail) c->open++;  /* from here on it is a request of the connection */
     job->mail = NULL;
     job->waits = false;
     job->server = s;
     job->kind = FRAME_RESULT;
+    job->end = job_new(0, 0, NULL, 0);
     buffer_free(&job->reply);
-    if (buffer_copy(&job->reply, RESULT_HEAD, RESULT_HEAD_SIZE + 1)) {
+    if (!job->end || buffer_copy(&job->reply, RESULT_HEAD, RESULT_HEAD_SIZE + 1)) {
         server_abandon(s, job);
-    } else if (!queue_request_read(job->payload.data, job->payload.size, &r) ||
-               handler_enter(a, r.collection.number, &collection)) {
-        reply(&job->waiter, WAIT_READY);
-    } else {
-        c->parked = job;
-        job->waiter = (vel_waiter){.topics = r.claim.topics, .wake = reply,
-                                   .deadline = clock_monotonic_ns() + r.duration};
-        job_wait_begin(a->engine, collection, &job->waiter);
-        handler_leave(a);
+        return;
     }
+    job->end->ended = c->parked = job;
+    if (!begin(s->handler, job, MODE_NONBLOCK)) job_queue_put(&s->waits.queue, job);
 }
 
 void parked_end(vel_server *s, vel_connection *c) {
-    if (c->parked) job_wait_end(s->handler->engine, &c->parked->waiter);
+    if (!c->parked) return;
+    atomic_add_relaxed(&c->parked->references, 1);  /* a write may end the wait first */
+    job_queue_put(&s->waits.queue, c->parked->end);
     c->parked = NULL;
+}
+
+void *parked_main(void *context) {
+    worker_pool *pool = context;
+    vel_handler *a = pool->server->handler;
+    for (vel_job *job; (job = job_queue_take(&pool->queue, -1, false));) {
+        if (job->ended) {
+            job_wait_end(a->engine, &job->ended->waiter);
+            job_free(job->ended);
+        } else {
+            begin(a, job, MODE_BLOCKING);
+        }
+    }
+    /* A thread that has ended a wait may still be in `reply`, which uses the server. */
+    pthread_mutex_lock(&a->engine->commit_lock);
+    pthread_mutex_unlock(&a->engine->commit_lock);
+    return NULL;
 }

@@ -17,9 +17,8 @@
 typedef struct {
     vel_statements *table;
     vel_collection *collection;
-    bool nonblock;
+    call_mode mode;
     bool locked;       /* the search runs under commit_lock */
-    bool busy;         /* declined only because of `nonblock` */
     int64_t start;     /* monotonic ns; 0 if the call is neither timed nor counted */
     double timeout;    /* seconds */
     uint64_t limit;    /* documents to find */
@@ -33,15 +32,15 @@ typedef struct {
 
 /* --- searching -------------------------------------------------------------------------------- */
 
-/* Returns VEL_MISMATCH unless the call may examine and hold this much. */
+/* Returns VEL_MISMATCH or VEL_BUSY unless the call may examine and hold this much. */
 static vel_status check_bounds(execution *x, uint64_t entries, size_t bytes) {
     if (entries > (x->locked ? ENTRIES_SHORT : ENTRIES_MAX) || bytes > BYTES_MAX ||
         bytes > x->table->memory)
         return VEL_MISMATCH;
     if (isfinite(x->timeout) && (double)(clock_monotonic_ns() - x->start) >= x->timeout * 1e9)
         return VEL_MISMATCH;
-    x->busy = x->nonblock && (entries > ENTRIES_SHORT || bytes > BYTES_NONBLOCK);
-    return x->busy ? VEL_MISMATCH : VEL_OK;
+    bool is_long = entries > ENTRIES_SHORT || bytes > BYTES_NONBLOCK;
+    return is_long && x->mode != MODE_BLOCKING ? VEL_BUSY : VEL_OK;
 }
 
 /* Run the query to its end, and pass its matches to `order` unless that is NULL. */
@@ -49,14 +48,12 @@ static vel_status walk(execution *x, vel_sort *order) {
     vel_query *q = &x->query;
     vel_status status = query_open(q);
     while (!status && !q->done) {
-        status = query_step(q, false, &x->error);
+        status = query_step(q, x->mode, &x->error);
         size_t bytes = q->records.size + (order ? order->records.size + order->keys.size : 0);
         if (!status) status = check_bounds(x, q->keys_examined, bytes);
         if (!status && order) status = query_sort(q, order, &x->error);
     }
-    if (status != VEL_BUSY) return status;
-    x->busy = x->nonblock;
-    return VEL_MISMATCH;
+    return status;
 }
 
 /* Sort the matches, and put those after the offset into the query's records. */
@@ -94,7 +91,6 @@ static vel_status search(execution *x) {
     q->filter = p->rest ? &x->filter : NULL;
     q->count_only = x->call.verb == QUERY_COUNT;
     q->locked = x->locked;
-    q->nonblock = x->nonblock;
     /* Without a limit, all entries are examined. Do not begin what cannot be finished. */
     uint64_t entries = q->limit == UINT64_MAX ? bound_plan_entries(&x->bound, &exact) : q->skip;
     vel_status status = check_bounds(x, entries, 0);
@@ -148,7 +144,7 @@ static vel_status find(execution *x, const vel_projection *projection, vel_buffe
 static vel_status choose(void *context, vel_write *w, vel_error *error) {
     execution *x = context;
     vel_status status = search(x);
-    if (status) return VEL_MISMATCH;
+    if (status) return status == VEL_BUSY ? status : VEL_MISMATCH;
     if (!x->found.count) return VEL_NOT_FOUND;
     w->id = record_id(x->found.first);
     w->id_size = record_id_size(x->found.first);
@@ -162,9 +158,9 @@ static vel_status apply_claim(execution *x, vel_write *w, vel_buffer *out, handl
     buffer_borrow(&outcome.current, stack, sizeof stack);
     x->locked = true;
     x->found.count = 1;  /* until a search has found nothing */
-    vel_status status =
-        engine_apply_chosen(x->table->engine, w, choose, x, clock_wall_ns(),
-                            x->call.return_new ? APPLY_WANT_CURRENT : 0, &outcome, &x->error);
+    int flags = apply_flags(x->mode) | (x->call.return_new ? APPLY_WANT_CURRENT : 0);
+    vel_status status = engine_apply_chosen(x->table->engine, w, choose, x, clock_wall_ns(), flags,
+                                            &outcome, &x->error);
     if (status == VEL_E_UNIQUE) index_conflict_free(x->error.conflict);
     if (!status) {
         result->applied = true;
@@ -252,15 +248,16 @@ vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, 
     if (!statement) return VEL_MISMATCH;
     vel_calls *calls = atomic_get_acquire(&t->engine->calls);
     x.table = t;
-    x.nonblock = flags & QUERY_NONBLOCK;
-    x.locked = x.busy = false;
+    x.mode = flags & QUERY_NONBLOCK ? MODE_NONBLOCK : MODE_BLOCKING;
+    x.locked = false;
     x.timeout = isfinite(x.call.timeout) ? x.call.timeout : t->timeout;
     x.start = calls || isfinite(x.timeout) ? clock_monotonic_ns() : 0;
     vel_status status = execute(&x, statement, out, result);
     statements_leave(t, statement);
     if (status) {
         out->size = before;
-        return x.busy ? VEL_BUSY : VEL_MISMATCH;
+        result->reads = !query_call_writes(&x.call);
+        return status == VEL_BUSY ? status : VEL_MISMATCH;
     }
     *timing = (query_timing){calls ? x.start : 0, kinds[x.call.verb]};
     if (calls && result->applied && x.call.verb == QUERY_DELETE_ONE)

@@ -68,18 +68,18 @@ vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer 
     size_t before = out->size;
     *applied = false;
     if (request->verb == QUEUE_WAIT) return VEL_END;
-    if (q->mode != QUEUE_BLOCKING && request->size > NONBLOCK_BYTES) return VEL_BUSY;
+    if (q->mode != MODE_BLOCKING && request->size > NONBLOCK_BYTES) return VEL_BUSY;
     vel_status status = answer(q, request, out, applied);
     if (!status && calls) calls_add_detached(calls, kinds[request->verb], start);
     if (status) out->size = before;
     return !status || status == VEL_BUSY ? status : VEL_MISMATCH;
 }
 
-vel_status handle_queue(vel_handler *a, const queue_request *request, bool nonblock,
+vel_status handle_queue(vel_handler *a, const queue_request *request, call_mode mode,
                         vel_buffer *out, handler_result *result, vel_error *error) {
-    vel_queue q = {.e = a->engine, .mode = nonblock ? QUEUE_NO_DISK : QUEUE_BLOCKING,
-                   .error = error};
-    if (!a->transactions || a->read_only || handler_enter(a, request->collection.number, &q.c))
+    vel_queue q = {.e = a->engine, .mode = mode, .error = error};
+    if (!a->transactions || a->read_only ||
+        handler_enter(a, request->collection.number, mode, &q.c))
         return VEL_MISMATCH;
     vel_status status = handler_may_use(q.c, request->collection)
                             ? queue_execute(&q, request, out, &result->applied)

@@ -162,6 +162,7 @@ static void *server_main(void *context) {
     const poller_event *events = batch.events;
     int64_t checked_at = clock_monotonic_ns();
     int64_t check_interval = s->stall_timeout / 4 < SECOND ? s->stall_timeout / 4 : SECOND;
+    thread_set_nonblocking(true);
     for (;;) {
         bool has_timers = s->timer_count || s->accept_again;
         int64_t wait = s->stop_by ? SECOND / 100 : has_timers ? check_interval : -1;
@@ -183,6 +184,7 @@ static void *server_main(void *context) {
         if (vel_unlikely(atomic_get_acquire(&s->stopping) && !s->stop_by)) begin_to_stop(s);
         if (vel_unlikely(s->stop_by != 0) && end_idle(s)) break;
     }
+    thread_set_nonblocking(false);
     for (uint32_t i = 0; i < s->slot_count; i++)
         if (s->slots[i].mail) mail_free(s, &s->slots[i]);
     workers_stop(s);
@@ -244,9 +246,14 @@ void server_join(vel_server *s) {
 
 /* --- open and free ---------------------------------------------------------------------------- */
 
+static void for_each_queue(vel_server *s, void (*visit)(vel_job_queue *)) {
+    vel_job_queue *queues[] = {&s->reads.queue, &s->writes.queue, &s->waits.queue, &s->synced.queue,
+                               &s->calls, &s->control, &s->done};
+    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) visit(queues[i]);
+}
+
 static void free_parts(vel_server *s) {
-    vel_job_queue *queues[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
-    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) job_queue_close(queues[i]);
+    for_each_queue(s, job_queue_close);
     for (int i = 0; i < REFUSALS; i++) buffer_free(&s->refusals[i]);
     if (s->poller) poller_close(s->poller);
     free(s->slots);
@@ -270,8 +277,7 @@ static vel_status watch_sockets(vel_server *s, vel_error *error) {
 
 static vel_status open_parts(vel_server *s, const vel_buffer refusals[REFUSALS],
                              vel_error *error) {
-    vel_job_queue *queues[] = {&s->slow, &s->synced, &s->calls, &s->control, &s->done};
-    for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) job_queue_open(queues[i]);
+    for_each_queue(s, job_queue_open);
     for (int i = 0; i < REFUSALS; i++)
         if (buffer_copy(&s->refusals[i], refusals[i].data, refusals[i].size)) return VEL_E_NOMEM;
     s->slots = calloc(CONNECTIONS_MAX, sizeof *s->slots);  /* never moves; paged in on use */

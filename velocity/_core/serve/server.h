@@ -1,9 +1,11 @@
 /* server.h: serves an engine on sockets.
  *
  * One thread, the server thread, owns all sockets. It answers short document reads and writes
- * (handler.h) and prepared queries (query_handler.h) itself, and never waits for the GIL or the
- * disk. Other requests go to job queues:
- * - `slow`: long reads and writes. Its threads do not use Python either.
+ * (handler.h) and prepared queries (query_handler.h) itself, and never waits for the GIL, the
+ * disk or a lock other than a leaf_lock. Debug builds assert that. Other requests go to job queues:
+ * - `reads` and `writes`: those that are long or must wait. Their threads do not use Python either.
+ *   They are separate, so that writes that wait for commit_lock do not delay reads.
+ * - `waits`: waits for the jobs of a queue, which begin and end under commit_lock (parked.c).
  * - `synced`: in sync_writes mode, replies that wait for a sync. Its thread syncs once for all that
  *   have accumulated (group commit).
  * - `calls`: requests that need Python. The Python layer gets them from server_take. A job of

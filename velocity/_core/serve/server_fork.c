@@ -7,7 +7,7 @@
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; also guards fd changes */
 static vel_server *servers;
 
-void fork_lock(void) { pthread_mutex_lock(&lock); }
+void fork_lock(void) { leaf_lock(&lock); }
 void fork_unlock(void) { pthread_mutex_unlock(&lock); }
 
 static void close_all(const vel_server *s) {

@@ -53,7 +53,7 @@ vel_statement *statements_close(vel_statements *t) {
 
 void statements_put(vel_statements *t, vel_statement *statement) {
     vel_statement **set = set_of(t, statement->key, statement->key_size);
-    pthread_mutex_lock(&t->lock);
+    leaf_lock(&t->lock);
     uint32_t way = way_of(set, statement->key, statement->key_size), last = STATEMENT_WAYS - 1;
     if (way < STATEMENT_WAYS) evict(t, set, way);
     if (statement->plan_count && set[last]) evict(t, set, last);
@@ -64,7 +64,7 @@ void statements_put(vel_statements *t, vel_statement *statement) {
 
 vel_statement *statements_collect(vel_statements *t, bool all) {
     vel_statement *unused = NULL;
-    pthread_mutex_lock(&t->lock);
+    leaf_lock(&t->lock);
     sweep(t, all);
     for (vel_statement **at = &t->retired, *each; (each = *at);) {
         if (each->users) {
@@ -81,7 +81,7 @@ vel_statement *statements_collect(vel_statements *t, bool all) {
 
 vel_statement *statements_enter(vel_statements *t, const uint8_t *key, uint32_t size) {
     vel_statement **set = set_of(t, key, size), *found = NULL;
-    pthread_mutex_lock(&t->lock);
+    leaf_lock(&t->lock);
     uint32_t way = way_of(set, key, size);
     if (way < STATEMENT_WAYS) {
         found = set[way];
@@ -93,7 +93,7 @@ vel_statement *statements_enter(vel_statements *t, const uint8_t *key, uint32_t 
 }
 
 void statements_leave(vel_statements *t, vel_statement *statement) {
-    pthread_mutex_lock(&t->lock);
+    leaf_lock(&t->lock);
     statement->users--;
     pthread_mutex_unlock(&t->lock);
 }

@@ -3,7 +3,6 @@
 
 #include "db/calls.h"
 #include "db/rules.h"
-#include "keydir/read.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
 #include "write/apply.h"
@@ -16,7 +15,8 @@
 
 typedef struct {
     vel_handler *a;
-    bool nonblock, returns_unmet;
+    call_mode mode;
+    bool returns_unmet;
     vel_collection *collection;  /* of the current operation */
     uint32_t entered;            /* calls of handler_enter to undo */
     vel_buffer bodies;
@@ -26,7 +26,7 @@ typedef struct {
 
 static vel_status enter_collection(request_state *q, const transaction_operation *op) {
     if (!q->collection || q->collection->id != op->collection.number) {
-        if (handler_enter(q->a, op->collection.number, &q->collection)) return DECLINED;
+        if (handler_enter(q->a, op->collection.number, q->mode, &q->collection)) return DECLINED;
         q->entered++;
     }
     return handler_may_use(q->collection, op->collection) ? VEL_OK : DECLINED;
@@ -91,8 +91,9 @@ static vel_status validate(request_state *q, vel_write *w) {
     int mode = w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
     vel_status status = convert_body(q, w);
     if (status) return status;
-    status = rules_validate(q->a->engine, q->collection, q->bodies.data, q->bodies.size, mode,
-                            &converted, q->error);
+    status = (q->mode == MODE_BLOCKING ? rules_validate : rules_try_validate)(
+        q->a->engine, q->collection, q->bodies.data, q->bodies.size, mode, &converted, q->error);
+    if (status == VEL_BUSY) return status;
     const vel_buffer *stored = status == VEL_MISMATCH ? &converted : &q->bodies;
     bool valid = status >= 0 &&
                  body_to_inline(stored->data, stored->size, q->collection->names, q->out);
@@ -111,7 +112,6 @@ static vel_status read_writes(request_state *q, message_list operations, vel_wri
         w->collection = q->collection;
         if (w->kind == WRITE_UNCHANGED) continue;
         w->hash = engine_hash(e, w->id, w->id_size);
-        if (q->nonblock && engine_may_read_disk(e, w->collection, w->hash)) return VEL_BUSY;
         if (w->expiry) w->expiry += now;
         if (w->body && convert_body(q, w)) return DECLINED;
     }
@@ -132,7 +132,8 @@ static vel_status apply(request_state *q, message_list operations, vel_write *wr
     if (!status)
         status = buffer_reserve(q->out, REPLY_SLACK + INT_SIZE_MAX * (size_t)operations.left);
     if (status) return status;
-    status = engine_apply(e, writes, operations.left, now, 0, &outcome, q->error);
+    status =
+        engine_apply(e, writes, operations.left, now, apply_flags(q->mode), &outcome, q->error);
     if (status == VEL_OK) put_results(q->out, writes, operations.left);
     else if (status == VEL_MISMATCH && q->returns_unmet) put_unmet(q->out, &outcome);
     else return status == VEL_E_INVALID ? DECLINED : status;
@@ -143,7 +144,7 @@ static vel_status apply(request_state *q, message_list operations, vel_write *wr
 
 static vel_status commit(request_state *q, message_list operations, handler_result *result) {
     vel_write stack[STACK_WRITES], *writes = stack;
-    if (q->nonblock && operations.left > NONBLOCK_ITEMS) return VEL_BUSY;
+    if (q->mode != MODE_BLOCKING && operations.left > NONBLOCK_ITEMS) return VEL_BUSY;
     if (operations.left > STACK_WRITES && !(writes = malloc(operations.left * sizeof *writes)))
         return VEL_E_NOMEM;
     vel_status status = apply(q, operations, writes, result);
@@ -162,16 +163,16 @@ static vel_status answer(request_state *q, transaction_request *r, handler_resul
     return VEL_OK;
 }
 
-vel_status handle_transaction(vel_handler *a, transaction_request *request, bool nonblock,
+vel_status handle_transaction(vel_handler *a, transaction_request *request, call_mode mode,
                               vel_buffer *out, handler_result *result, vel_error *error) {
     uint8_t stack[STACK_BYTES];
-    request_state q = {.a = a, .nonblock = nonblock, .returns_unmet = request->returns_unmet,
+    request_state q = {.a = a, .mode = mode, .returns_unmet = request->returns_unmet,
                        .out = out, .error = error};
     size_t before = out->size;
     result->seq = 0;
     result->applied = false;
     if (!a->transactions || a->read_only) return DECLINED;
-    if (nonblock && request->size > NONBLOCK_BYTES) return VEL_BUSY;
+    if (mode != MODE_BLOCKING && request->size > NONBLOCK_BYTES) return VEL_BUSY;
     buffer_borrow(&q.bodies, stack, sizeof stack);
     vel_status status = answer(&q, request, result);
     buffer_free(&q.bodies);

@@ -13,7 +13,7 @@ vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_
     vel_message m = {job->request, job->kind, job->payload.data, job->payload.size};
     mark_enter(mark_of(s, job->slot));
     vel_status status =
-        server_handle(s, &m, job->checked, false, &job->reply, result, &job->timing, error);
+        server_handle(s, &m, job->checked, MODE_BLOCKING, &job->reply, result, &job->timing, error);
     mark_leave();
     return status;
 }
@@ -48,7 +48,7 @@ static void handle_job(vel_server *s, vel_job *job) {
         status = job_execute(s, job, &result, &error);
         if (!status && result.seq && e->options.sync_writes) {
             job->seq = result.seq;
-            job_queue_put(&s->synced, job);
+            job_queue_put(&s->synced.queue, job);
             return;
         }
         engine_leave(e);
@@ -59,20 +59,20 @@ static void handle_job(vel_server *s, vel_job *job) {
 }
 
 static void *slow_main(void *context) {
-    vel_server *s = context;
+    worker_pool *pool = context;
     vel_job *job;
-    while ((job = job_queue_take(&s->slow, -1, false))) handle_job(s, job);
+    while ((job = job_queue_take(&pool->queue, -1, false))) handle_job(pool->server, job);
     return NULL;
 }
 
 /* Group commit: one sync covers all earlier writes. A write whose sync failed has been rolled back,
  * and goes to the `calls` queue, where Python repeats it and raises the error. */
 static void *sync_main(void *context) {
-    vel_server *s = context;
+    vel_server *s = ((worker_pool *)context)->server;
     vel_engine *e = s->handler->engine;
     vel_error error;
     vel_job *first;
-    while ((first = job_queue_take(&s->synced, -1, true))) {
+    while ((first = job_queue_take(&s->synced.queue, -1, true))) {
         uint64_t newest = 0;
         for (vel_job *job = first; job; job = job->next)
             if (job->seq > newest) newest = job->seq;
@@ -93,18 +93,32 @@ static void *sync_main(void *context) {
     return NULL;
 }
 
+/* Start up to `count` threads. Returns whether there is one. */
+static bool pool_start(vel_server *s, worker_pool *pool, void *(*main)(void *), uint32_t count) {
+    pool->server = s;
+    while (pool->count < count && !thread_start(&pool->threads[pool->count], main, pool))
+        pool->count++;
+    return pool->count != 0;
+}
+
+/* Wait until the queued jobs are finished. */
+static void pool_stop(worker_pool *pool) {
+    job_queue_end(&pool->queue);
+    for (uint32_t i = 0; i < pool->count; i++) pthread_join(pool->threads[i], NULL);
+}
+
 vel_status workers_start(vel_server *s) {
-    uint32_t count = sizeof s->slow_threads / sizeof *s->slow_threads;
-    while (s->slow_count < count && !thread_start(&s->slow_threads[s->slow_count], slow_main, s))
-        s->slow_count++;
-    if (s->handler->engine->options.sync_writes) s->syncs = !thread_start(&s->syncer, sync_main, s);
-    bool enough = s->slow_count && s->syncs == s->handler->engine->options.sync_writes;
-    return enough ? VEL_OK : VEL_E_NOMEM;
+    bool syncs = s->handler->engine->options.sync_writes;
+    bool started = (!syncs || pool_start(s, &s->synced, sync_main, 1)) &&
+                   pool_start(s, &s->waits, parked_main, 1) &&
+                   pool_start(s, &s->reads, slow_main, POOL_THREADS_MAX) &&
+                   pool_start(s, &s->writes, slow_main, POOL_THREADS_MAX);
+    return started ? VEL_OK : VEL_E_NOMEM;
 }
 
 void workers_stop(vel_server *s) {
-    job_queue_end(&s->slow);
-    for (uint32_t i = 0; i < s->slow_count; i++) pthread_join(s->slow_threads[i], NULL);
-    job_queue_end(&s->synced);
-    if (s->syncs) pthread_join(s->syncer, NULL);
+    pool_stop(&s->reads);
+    pool_stop(&s->writes);
+    pool_stop(&s->waits);
+    pool_stop(&s->synced);
 }

@@ -132,7 +132,7 @@ vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *n
     *number = find_hashed(n, name, size, hash);
     if (*number || n->read_only || names_count(n) == NAMES_MAX) return VEL_OK;
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&n->lock);
+    leaf_lock(&n->lock);
     *number = find_hashed(n, name, size, hash);
     if (!*number && n->count < NAMES_MAX) {
         status = append(n, name, size, hash);
@@ -180,7 +180,7 @@ vel_status names_read(vel_names *n, const uint8_t *payload, size_t size) {
     const uint8_t *p = payload + 8, *end = payload + size;
     if (!first || first > NAMES_MAX || count > NAMES_MAX) return VEL_E_CORRUPT;
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&n->lock);
+    leaf_lock(&n->lock);
     for (uint32_t i = 0; i < count && status == VEL_OK; i++) {
         if (p == end || end - p - 1 < *p) status = VEL_E_CORRUPT;
         else status = read_name(n, first + i, p + 1, *p);

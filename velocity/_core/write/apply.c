@@ -19,6 +19,7 @@
 
 #define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
 #define PREFETCH_DISTANCE 8u  /* operations; used only for such batches */
+#define MEMORY_ROUNDS_MAX 16u  /* concurrent queries may refill the column cache */
 
 /* --- reserving -------------------------------------------------------------------------------- */
 
@@ -368,6 +369,37 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     return status;
 }
 
+/* What has been done so that a batch can be retried. */
+typedef struct {
+    bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
+    uint8_t memory_rounds;
+    uint64_t reclaims_seen;  /* see disk_full_retry */
+} retry_state;
+
+/* Remove the cause of a failed attempt. Returns VEL_OK only after progress that lets the next one
+ * get further, and otherwise the status of the batch. */
+static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, int flags,
+                                             retry_state *r, vel_error *error) {
+    bool nonblock = flags & APPLY_NONBLOCK;
+    switch (status) {
+    case VEL_LOG_FULL:
+        return nonblock ? VEL_BUSY : log_wait_space(&e->log, &e->commit_lock, error);
+    case VEL_BUSY:
+        vel_assert(nonblock != r->rebuilt);
+        return r->rebuilt ? VEL_OK : status;
+    case VEL_E_MEMORY_LIMIT:
+        if (nonblock) return VEL_BUSY;
+        if (!r->memory_rounds++) engine_collect(e);
+        else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) break;
+        return VEL_OK;
+    case VEL_E_IO:
+        return disk_full_retry(e, flags, &r->reclaims_seen, error) ? VEL_OK : status;
+    default:
+        break;
+    }
+    return status;
+}
+
 VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t count,
                                    vel_choose choose, void *context, int64_t now, int flags,
                                    vel_outcome *outcome, vel_error *error) {
@@ -377,11 +409,9 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     write_plan one, *plans = &one;
     if (count > 1 && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
-    bool collected = false;
-    uint64_t reclaims_seen = UINT64_MAX;
-again:
-    status = commit_begin(e, writes, count, flags, error);
-    if (!status) {
+    retry_state retry = {.reclaims_seen = UINT64_MAX};
+    while (!(status = commit_begin(e, writes, count, flags, error))) {
+        int64_t rebuilt_at = e->keyspaces.rebuilt_at;
         int64_t next_expiry = engine_next_expiry(e);
         if (choose) status = choose(context, writes, error);
         /* Inlined twice: most batches have one operation, and that version has no loops. */
@@ -389,22 +419,9 @@ again:
             status = apply_locked(e, writes, plans, 1, now, flags, outcome, error);
         else if (!status)
             status = apply_locked(e, writes, plans, count, now, flags, outcome, error);
+        if (vel_unlikely(status)) retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
         commit_end(e, outcome, next_expiry);
-        if (vel_unlikely(status == VEL_E_MEMORY_LIMIT)) {
-            if (flags & APPLY_NONBLOCK) {
-                status = VEL_BUSY;  /* reclaiming memory blocks */
-            } else if (!collected || column_cache_trim(e, INT64_MAX)) {
-                if (!collected) engine_collect(e);
-                collected = true;
-                goto again;
-            }
-        }
-        if (vel_unlikely(status == VEL_E_IO) && disk_full_retry(e, flags, &reclaims_seen, error))
-            goto again;
-        if (vel_unlikely(status == VEL_BUSY) && !(flags & APPLY_NONBLOCK)) {
-            status = log_wait_space(&e->log, &e->commit_lock, error);
-            if (!status) goto again;
-        }
+        if (vel_likely(!status) || (status = prepare_retry(e, status, flags, &retry, error))) break;
     }
     if (plans != &one) free(plans);
     return status;

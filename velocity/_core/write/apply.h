@@ -8,9 +8,17 @@
 #include "db/engine.h"
 #include "db/write.h"
 
-/* APPLY_NO_WAIT: fail at once on a full disk instead of waiting for compaction.
- * APPLY_SEQUENTIAL (deterministic engines): operation i happens at now + i, as if applied alone. */
-enum { APPLY_NONBLOCK = 1, APPLY_WANT_CURRENT = 2, APPLY_NO_WAIT = 4, APPLY_SEQUENTIAL = 8 };
+enum {
+    APPLY_NONBLOCK = 1,      /* return VEL_BUSY instead of waiting for a lock or the disk */
+    APPLY_WANT_CURRENT = 2,
+    APPLY_NO_WAIT = 4,       /* fail at once on a full disk instead of waiting for compaction */
+    APPLY_SEQUENTIAL = 8,    /* deterministic engines: operation i happens at now + i */
+    APPLY_HAS_GIL = 16,
+    APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
+};
+VEL_INLINE int apply_flags(call_mode mode) {
+    return mode == MODE_ATTACHED ? APPLY_ATTACHED : mode == MODE_NONBLOCK ? APPLY_NONBLOCK : 0;
+}
 
 /* The precondition that an operation failed. The values are sent between processes. */
 typedef enum {
@@ -35,7 +43,7 @@ typedef struct {
 } vel_outcome;
 
 /* Apply a batch atomically; later operations see earlier ones. now: ns since 1970. Returns VEL_OK;
- * VEL_MISMATCH; VEL_BUSY (only with APPLY_NONBLOCK: nothing was done, retry without the GIL);
+ * VEL_MISMATCH; VEL_BUSY (only with APPLY_NONBLOCK: nothing was done, retry without that flag);
  * VEL_E_* (nothing was changed). Does not wait for a sync: see engine_wait_synced. */
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) VEL_ONE_COPY;

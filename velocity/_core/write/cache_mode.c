@@ -57,7 +57,7 @@ static vel_status evict_bytes(vel_engine *e, bool main, uint64_t bytes, int64_t 
         vel_outcome outcome = {0};
         writes[0].id = NULL;
         status = apply_batch(e, writes, CACHE_BATCH, choose_victims, &d, now,
-                             flags & APPLY_NONBLOCK, &outcome, error);
+                             flags & APPLY_ATTACHED, &outcome, error);
     }
     return status == VEL_NOT_FOUND && d.bytes ? VEL_OK : status;
 }

@@ -36,7 +36,7 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
         status = log_refuse(&e->log, error);
     if (status) pthread_mutex_unlock(&e->commit_lock);
 #ifndef VEL_FREE_THREADED
-    else e->limbo.attached = (flags & APPLY_NONBLOCK) != 0;
+    else e->limbo.attached = (flags & APPLY_HAS_GIL) != 0;
 #endif
     return status;
 }

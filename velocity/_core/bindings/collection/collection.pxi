@@ -36,7 +36,7 @@ cdef class _Held:
 
 
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            bint attached, vel_buffer *blocks, vel_error *error) noexcept nogil:
+                            call_mode mode, vel_buffer *blocks, vel_error *error) noexcept nogil:
     """Read records into exactly sized blocks of READ_TOGETHER records each."""
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
@@ -45,7 +45,7 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size = 0
-        status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), attached,
+        status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), mode,
                                   &arena, error)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status:
@@ -405,7 +405,7 @@ cdef class CollectionBase:
         memset(blocks, 0, block_count * sizeof(blocks[0]))
         try:
             if count <= READ_ATTACHED_MAX:
-                status = read_blocks(self.e, self.c, keys, count, True, blocks, &error)
+                status = read_blocks(self.e, self.c, keys, count, MODE_ATTACHED, blocks, &error)
             if status == VEL_BUSY and not wait:
                 return False
             if status == VEL_BUSY:
@@ -413,7 +413,8 @@ cdef class CollectionBase:
                 with nogil:
                     status = engine_enter(self.e)
                     if not status:
-                        status = read_blocks(self.e, self.c, keys, count, False, blocks, &error)
+                        status = read_blocks(self.e, self.c, keys, count, MODE_BLOCKING, blocks,
+                                             &error)
                         engine_leave(self.e)
                     gil_request()
                 gil_acquired()
@@ -555,9 +556,9 @@ cdef class CollectionBase:
         yield_gil()
         engine_prefetch_record(e, w.collection, w.hash)
         if not e.options.sync_writes:
-            status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
+            status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
             if status == VEL_BUSY and self._waiting is not None and preload_nowait(e, w):
-                status = engine_apply(e, w, 1, now, APPLY_NONBLOCK | flags, outcome, error)
+                status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
         if status == VEL_BUSY:
             self._before_waiting()
             with nogil:

@@ -217,13 +217,14 @@ cdef class Index:
         cdef uint32_t n
         arena.size = 0
         if count <= READ_ATTACHED_MAX:
-            status = engine_read_hashes(c.e, c.c, reads, count, True, False, arena, &error)
+            status = engine_read_hashes(c.e, c.c, reads, count, MODE_ATTACHED, False, arena, &error)
         if status == VEL_BUSY:
             arena.size = 0
             with nogil:
                 status = engine_enter(c.e)
                 if not status:
-                    status = engine_read_hashes(c.e, c.c, reads, count, False, False, arena, &error)
+                    status = engine_read_hashes(c.e, c.c, reads, count, MODE_BLOCKING, False, arena,
+                                                &error)
                     engine_leave(c.e)
         if status:
             self._raise(status, &error)

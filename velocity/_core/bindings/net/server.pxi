@@ -10,7 +10,7 @@ cdef extern from "serve/handler.h" nogil:
         c_bool applied
     void handler_open(vel_handler *a, vel_engine *e, bint read_only)
     vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                              bint nonblock, vel_buffer *out, handler_result *result,
+                              call_mode mode, vel_buffer *out, handler_result *result,
                               vel_error *error)
 
 cdef extern from "serve/handler.h":
@@ -113,7 +113,8 @@ cdef class FastPathHandler:
         with nogil:
             status = engine_enter(e)
             if not status:
-                status = handle_request(&self.a, kind, data, size, False, &out, &result, &error)
+                status = handle_request(&self.a, kind, data, size, MODE_BLOCKING, &out, &result,
+                                        &error)
                 if not status:
                     status = engine_wait_synced(e, result.seq, &error)
                 engine_leave(e)

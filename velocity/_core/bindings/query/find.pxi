@@ -412,7 +412,7 @@ cdef class QueryBase(QueryExecutor):
         self._check_nowait(True)
         buffer_borrow(&outcome.current, current_stack, BODY_STACK_BYTES)
         error.path[0] = error.what[0] = 0
-        q.e, q.c, q.attached = self.e, self.c, True
+        q.e, q.c, q.mode = self.e, self.c, MODE_ATTACHED
         try:
             write_begin(&w, self.c, 0, NULL, 0, kind, REQUIRE_PRESENT)
             w.flags = WRITE_KEEP_EXPIRY
@@ -425,10 +425,10 @@ cdef class QueryBase(QueryExecutor):
                 raise MemoryError()
             if not self.e.options.sync_writes:
                 status = engine_apply_chosen(self.e, &w, query_choose, q, now,
-                                             APPLY_NONBLOCK | APPLY_WANT_CURRENT, &outcome, &error)
+                                             APPLY_ATTACHED | APPLY_WANT_CURRENT, &outcome, &error)
             if status == VEL_BUSY:
                 self._before_waiting()
-                q.attached = False
+                q.mode = MODE_BLOCKING
                 with nogil:
                     status = claim_waiting(self.e, &w, q, now, &outcome, &error)
                     gil_request()
@@ -520,7 +520,7 @@ cdef int walk_inline(QueryBase c, vel_query *q, vel_sort *order) except -1:
     while not q.done:
         if q.keys_examined > INLINE_ENTRIES or sorted_size + q.records.size > INLINE_BYTES:
             raise WouldBlock()
-        status = query_step(q, True, &error)
+        status = query_step(q, MODE_ATTACHED, &error)
         if status == VEL_BUSY:
             raise WouldBlock()
         if not status and order != NULL:

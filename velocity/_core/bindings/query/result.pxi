@@ -87,14 +87,15 @@ cdef extern from "query/query.h" nogil:
         const query_source *sources
         size_t source_count
         const query_source *other
-        bint reverse, recheck, distinct, count_only, attached, entered, done
+        bint reverse, recheck, distinct, count_only, entered, done
+        call_mode mode
         vel_filter *filter
         uint64_t skip, limit, entry_limit, found, keys_examined, documents_examined
         vel_buffer records
     void query_clear(vel_query *q)
     vel_status query_open(vel_query *q)
     void query_close(vel_query *q)
-    vel_status query_step(vel_query *q, bint attached, vel_error *error)
+    vel_status query_step(vel_query *q, call_mode mode, vel_error *error)
     vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error)
     vel_status query_choose(void *context, vel_write *write, vel_error *error)
     uint64_t collection_metadata_changes(const vel_collection *c)

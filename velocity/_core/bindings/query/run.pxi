@@ -28,7 +28,7 @@ cdef class QueryExecutor(ColumnsBase):
             raise MemoryError()
         if order == NULL and q.limit <= ATTACHED_MAX:
             for step in range(ATTACHED_STEPS):
-                status = query_step(q, True, &error)
+                status = query_step(q, MODE_ATTACHED, &error)
                 if status or q.done:
                     break
         while not q.done:
@@ -39,7 +39,7 @@ cdef class QueryExecutor(ColumnsBase):
                 q.entered = not status
                 if not status:
                     for step in range(STEPS):
-                        status = query_step(q, False, &error)
+                        status = query_step(q, MODE_BLOCKING, &error)
                         if not status and order != NULL:
                             status = query_sort(q, order, &error)
                         if status or q.done:

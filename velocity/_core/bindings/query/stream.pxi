@@ -49,7 +49,7 @@ cdef class IndexWalk:
             status = engine_enter(self.q.e)
             self.q.entered = not status
             if not status:
-                status = query_step(&self.q, False, &error)
+                status = query_step(&self.q, MODE_BLOCKING, &error)
             if self.q.entered:
                 engine_leave(self.q.e)
         if status:

@@ -19,18 +19,16 @@ cdef extern from "queue/timer.h" nogil:
         int64_t deadline
         void (*wake)(vel_waiter *w, wait_outcome outcome) noexcept nogil
     int64_t engine_now(const vel_engine *e)
-    void job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w)
+    bint job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode)
     void job_wait_end(vel_engine *e, vel_waiter *w)
 
 cdef extern from "serve/queue_handler.h" nogil:
-    ctypedef enum queue_mode:
-        QUEUE_BLOCKING, QUEUE_ATTACHED
     enum:
         QUEUE_WAIT
     ctypedef struct vel_queue:
         vel_engine *e
         vel_collection *c
-        queue_mode mode
+        call_mode mode
         vel_error *error
         uint64_t seq
     ctypedef struct claim_options:
@@ -71,13 +69,13 @@ def queue_call(CollectionBase c not None, bytes payload not None):
             or engine_enter(c.e)):
         return None
     error.path[0] = error.what[0] = 0
-    q.e, q.c, q.mode, q.error, q.seq = c.e, c.c, QUEUE_ATTACHED, &error, 0
+    q.e, q.c, q.mode, q.error, q.seq = c.e, c.c, MODE_ATTACHED, &error, 0
     buffer_borrow(&out, stack, sizeof(stack))
     status = queue_execute(&q, &request, &out, &applied)
     if status == VEL_BUSY or (q.seq and c.e.options.sync_writes):
         with nogil:
             if status == VEL_BUSY:
-                q.mode = QUEUE_BLOCKING
+                q.mode = MODE_BLOCKING
                 status = queue_execute(&q, &request, &out, &applied)
             if not status:
                 status = engine_wait_synced(c.e, q.seq, &error)
@@ -138,7 +136,7 @@ cdef class JobWaiter:
         self.w.waiter.topics = request.claim.topics
         self.w.waiter.deadline = INT64_MAX if request.duration else 0
         with nogil:
-            job_wait_begin(c.e, c.c, &self.w.waiter)
+            job_wait_begin(c.e, c.c, &self.w.waiter, MODE_BLOCKING)
             if not self.interrupted:  # read after the lock that `interrupt` takes
                 woken = PY_LOCK_ACQUIRED == PyThread_acquire_lock_timed(
                     self.w.woken, request.duration // 1000, 1)
