@@ -260,7 +260,7 @@ static vel_status chosen(worker *w) {
     a.q.limit = 1;
     a.q.mode = MODE_ATTACHED;
     CHECK(query_open(&a.q) == VEL_OK);
-    write_begin(&write, w->scene->users, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
+    write_begin(&write, w->scene->users, NULL, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     write.flags = WRITE_KEEP_EXPIRY;
     write.body = body;
     write.body_size = (uint32_t)body_make(body, (uint32_t)rand_r(&w->chance) % 100000, false);

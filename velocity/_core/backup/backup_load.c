@@ -111,7 +111,7 @@ static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_bloc
         const uint8_t *record = b->payload + *at, *id = record_id(record);
         uint16_t id_size = record_id_size(record);
         bool deletes = record_flags(record) & RECORD_TOMBSTONE;
-        write_begin(&writes[count], c, engine_hash(e, id, id_size), id, id_size,
+        write_begin(&writes[count], c, NULL, engine_hash(e, id, id_size), id, id_size,
                     deletes ? WRITE_DELETE : WRITE_RECORD, REQUIRE_NONE);
         writes[count].body = record;
         writes[count++].body_size = record_size(record);
@@ -208,7 +208,8 @@ static vel_status delete_missing(vel_engine *e, const backup_target *t, const ha
             const uint8_t *record = m.records.data + at, *id = record_id(record);
             uint16_t size = record_id_size(record);
             vel_write w;
-            write_begin(&w, t->to, engine_hash(e, id, size), id, size, WRITE_DELETE, REQUIRE_NONE);
+            write_begin(&w, t->to, NULL, engine_hash(e, id, size), id, size, WRITE_DELETE,
+                        REQUIRE_NONE);
             status = engine_apply(e, &w, 1, clock_wall_ns(), 0, &outcome, error);
             at += vel_align8(record_size(record));
         }

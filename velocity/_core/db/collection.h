@@ -78,10 +78,12 @@ VEL_INLINE bool collection_dropped(const vel_collection *c) {
 VEL_INLINE const char *collection_name(const vel_collection *c) {
     return atomic_get_acquire(&c->name);
 }
-/* Whether the collection was dropped, or has another name than this result of collection_name. */
+/* Whether the collection was dropped, or has another name than this result of collection_name.
+ * NULL matches any name. */
 VEL_INLINE bool collection_gone(const vel_collection *c, const char *name) {
     const char *current = collection_name(c);
-    return collection_dropped(c) || (vel_unlikely(current != name) && strcmp(current, name));
+    return collection_dropped(c) ||
+           (vel_unlikely(current != name) && name && strcmp(current, name));
 }
 VEL_INLINE uint64_t collection_metadata_changes(const vel_collection *c) {
     return atomic_get_relaxed(&c->metadata_changes);

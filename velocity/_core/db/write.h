@@ -38,6 +38,9 @@ enum {
  * the clock nor random numbers. */
 typedef struct vel_write {
     vel_collection *collection;
+    /* The result of collection_name when the caller found the collection. The operation fails if
+     * the collection has another name when it commits. NULL, for the engine's own writes: any. */
+    const char *name;
     uint64_t hash;                 /* engine_hash of the id */
     const uint8_t *id, *body, *expected;  /* owned by the caller; valid during the call */
     uint32_t id_size, body_size, expected_size;
@@ -52,9 +55,10 @@ typedef struct vel_write {
 
 /* Initialize an operation with no conditions, fields or expiry. It assigns each member, because
  * compilers clear a struct of this size with an instruction that is slower than the stores. */
-VEL_INLINE void write_begin(vel_write *w, vel_collection *c, uint64_t hash, const void *id,
-                            size_t id_size, uint8_t kind, uint8_t require) {
+VEL_INLINE void write_begin(vel_write *w, vel_collection *c, const char *name, uint64_t hash,
+                            const void *id, size_t id_size, uint8_t kind, uint8_t require) {
     w->collection = c;
+    w->name = name;
     w->hash = hash;
     w->id = id;
     w->body = w->expected = NULL;

@@ -207,7 +207,7 @@ static vel_status fill_chunk(vel_engine *e, filler *x) {
     const uint8_t *at = x->ids.data;
     for (size_t i = 0; i < x->count; i++) {
         uint16_t size = load_u16(at);
-        write_begin(&writes[i], x->c, engine_hash(e, at + 2, size), at + 2, size, WRITE_FILL,
+        write_begin(&writes[i], x->c, NULL, engine_hash(e, at + 2, size), at + 2, size, WRITE_FILL,
                     REQUIRE_NONE);
         writes[i].flags = WRITE_KEEP_EXPIRY;
         at += 2 + size;

@@ -82,7 +82,8 @@ static vel_status build_puts(vel_queue *q, const job_input *jobs, uint32_t count
         add_int(&own, "sequence", now + i);
         vel_status status = merge_input(job, &own, bodies);
         if (status) return status;
-        write_begin(&writes[i], q->c, hash, job->id, job->id_size, WRITE_PUT, REQUIRE_ABSENT);
+        write_begin(&writes[i], q->c, q->name, hash, job->id, job->id_size, WRITE_PUT,
+                    REQUIRE_ABSENT);
         writes[i].body_size = (uint32_t)(bodies->size - at);
         writes[i].expiry = o.ttl ? now + o.ttl : 0;
     }
@@ -126,7 +127,7 @@ static vel_status run_step(step *s, vel_choose choose, void *context) {
     vel_queue *q = s->q;
     vel_outcome outcome = {0};
     vel_write w;
-    write_begin(&w, q->c, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
+    write_begin(&w, q->c, q->name, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     s->now = clock_wall_ns();
     int flags = apply_flags(q->mode) | APPLY_NO_WAIT;  /* Python waits for space on a full disk */
     return finish_write(
@@ -137,8 +138,8 @@ static vel_status run_step(step *s, vel_choose choose, void *context) {
 /* Make *w merge s->own into s->job. */
 static vel_status write_found(step *s, vel_write *w) {
     const vel_record *r = &s->job.record;
-    write_begin(w, s->q->c, engine_hash(s->q->e, r->id, r->id_size), r->id, r->id_size, WRITE_MERGE,
-                REQUIRE_PRESENT);
+    write_begin(w, s->q->c, s->q->name, engine_hash(s->q->e, r->id, r->id_size), r->id, r->id_size,
+                WRITE_MERGE, REQUIRE_PRESENT);
     w->body = s->own.bytes;
     w->body_size = (uint32_t)s->own.size;
     return s->own.failed ? VEL_MISMATCH : VEL_OK;
@@ -275,7 +276,8 @@ static vel_status choose_change(void *context, vel_write *w, vel_error *error) {
     if (!status) status = write_found(s, w);
     if (status) return status;
     if (!x->job.fields) {
-        write_begin(w, w->collection, w->hash, w->id, w->id_size, WRITE_DELETE, REQUIRE_PRESENT);
+        write_begin(w, w->collection, w->name, w->hash, w->id, w->id_size, WRITE_DELETE,
+                    REQUIRE_PRESENT);
         return VEL_OK;
     }
     add_int(&s->own, "due", s->now + x->delay);

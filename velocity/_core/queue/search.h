@@ -12,6 +12,7 @@
 typedef struct {
     vel_engine *e;
     vel_collection *c;
+    const char *name;  /* of the collection, as in vel_write */
     call_mode mode;
     vel_error *error;
     uint64_t seq;    /* of its last write, for engine_wait_synced; 0: none */

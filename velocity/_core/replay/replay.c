@@ -91,7 +91,7 @@ static vel_status replay_document(vel_engine *e, uint64_t address, vel_collectio
     record_read(op->payload, r);
     x.plan.writes = true;
     x.plan.deletes = op->kind == OP_DELETE;
-    write_begin(&x.write, c, engine_hash(e, r->id, r->id_size), r->id, r->id_size,
+    write_begin(&x.write, c, NULL, engine_hash(e, r->id, r->id_size), r->id, r->id_size,
                 x.plan.deletes ? WRITE_DELETE : WRITE_PUT, REQUIRE_NONE);
     vel_status status = find_before(&x);
     if (status || (x.plan.deletes && !x.before)) return status;

@@ -120,7 +120,7 @@ vel_status fast_path_read_operation(const uint8_t **at, const uint8_t *end, vel_
     uint64_t size = id_size + (uint64_t)load_u32(p + 8) + load_u32(p + 12);
     if (size > (size_t)(end - p) - OPERATION_HEAD)
         return refuse(why, "truncated operation");
-    write_begin(w, NULL, 0, p + OPERATION_HEAD, id_size, p[0], p[1]);
+    write_begin(w, NULL, NULL, 0, p + OPERATION_HEAD, id_size, p[0], p[1]);
     w->flags = p[2];
     w->body_size = load_u32(p + 8);
     w->expected_size = load_u32(p + 12);

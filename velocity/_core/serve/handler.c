@@ -89,6 +89,7 @@ void handler_leave(vel_handler *a) {
 typedef struct {
     vel_handler *a;
     vel_collection *collection;
+    const char *name;      /* of the collection, when the request began */
     fast_path_request request;
     uint32_t known;        /* names that the client has when it receives the reply */
     call_mode mode;
@@ -183,6 +184,7 @@ static vel_status read_operations(request_state *q, vel_write *writes, int64_t n
                                                       q->collection->names, &result->why)))
             return VEL_E_INVALID;
         w->collection = q->collection;
+        w->name = q->name;
         w->hash = engine_hash(q->a->engine, w->id, w->id_size);
         if (w->expiry) w->expiry += now;
     }
@@ -276,8 +278,9 @@ vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, siz
     vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
     status = handler_enter(a, q.request.collection, mode, &q.collection);
+    if (!status) q.name = collection_name(q.collection);
     uint32_t tag = q.request.name_tag;
-    if (!status && tag && tag != fast_path_name_tag(collection_name(q.collection))) {
+    if (!status && tag && tag != fast_path_name_tag(q.name)) {
         handler_leave(a);
         status = VEL_NOT_FOUND;
     }

@@ -39,9 +39,11 @@ void handler_close(vel_handler *a);
  * does not exist or was dropped; VEL_BUSY; VEL_E_NOMEM. */
 vel_status handler_enter(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out);
 void handler_leave(vel_handler *a);
-/* Whether a call's collection is this one, and Python has installed its schema. */
-VEL_INLINE bool handler_may_use(const vel_collection *c, named_collection named) {
-    return equals(named.name, collection_name(c)) && atomic_get_acquire(&c->ready);
+/* The collection's name, for a vel_write. NULL unless it is the one in the call, and Python has
+ * installed the schema. */
+VEL_INLINE const char *handler_usable_name(const vel_collection *c, named_collection named) {
+    const char *name = collection_name(c);
+    return equals(named.name, name) && atomic_get_acquire(&c->ready) ? name : NULL;
 }
 
 /* The results of a request, besides its reply. */

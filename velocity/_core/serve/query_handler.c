@@ -17,6 +17,7 @@
 typedef struct {
     vel_statements *table;
     vel_collection *collection;
+    const char *name;  /* of the collection, as in the statement */
     call_mode mode;
     bool locked;       /* the search runs under commit_lock */
     int64_t start;     /* monotonic ns; 0 if the call is neither timed nor counted */
@@ -178,7 +179,7 @@ static vel_status claim(execution *x, vel_buffer *out, handler_result *result) {
     vel_buffer body;
     vel_write w;
     buffer_borrow(&body, stack, sizeof stack);
-    write_begin(&w, x->collection, 0, NULL, 0, WRITE_DELETE, REQUIRE_PRESENT);
+    write_begin(&w, x->collection, x->name, 0, NULL, 0, WRITE_DELETE, REQUIRE_PRESENT);
     if (x->call.verb == QUERY_UPDATE_ONE) {
         w.kind = query_call_update(&x->call, x->collection->names, &body);
         w.flags = WRITE_KEEP_EXPIRY;
@@ -208,7 +209,8 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
                           handler_result *result) {
     const query_call *call = &x->call;
     vel_collection *c = x->collection = statement->collection;
-    if (engine_usable(x->table->engine) || collection_gone(c, statement->name) ||
+    x->name = statement->name;
+    if (engine_usable(x->table->engine) || collection_gone(c, x->name) ||
         names_count(c->names) > REPLY_NAMES_MAX)
         return VEL_MISMATCH;
     /* One more document shows whether more follow. */

@@ -81,9 +81,8 @@ vel_status handle_queue(vel_handler *a, const queue_request *request, call_mode 
     if (!a->transactions || a->read_only ||
         handler_enter(a, request->collection.number, mode, &q.c))
         return VEL_MISMATCH;
-    vel_status status = handler_may_use(q.c, request->collection)
-                            ? queue_execute(&q, request, out, &result->applied)
-                            : VEL_MISMATCH;
+    q.name = handler_usable_name(q.c, request->collection);
+    vel_status status = q.name ? queue_execute(&q, request, out, &result->applied) : VEL_MISMATCH;
     handler_leave(a);
     result->seq = q.seq;
     return status;

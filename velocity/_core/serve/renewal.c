@@ -134,7 +134,7 @@ void renewer_finish(vel_renewer *r, renewal_outcome outcome) {
 
 static renewal_outcome renew_here(const renewal_target *t, const lease_copy *lease) {
     vel_error error;
-    vel_queue q = {.e = t->e, .c = t->c, .error = &error};
+    vel_queue q = {.e = t->e, .c = t->c, .name = t->name, .error = &error};
     job_input job = {.id = lease->id, .id_size = lease->id_size};
     bool held;
     error_begin(&error);

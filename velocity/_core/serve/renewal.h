@@ -43,6 +43,7 @@ typedef struct {
 typedef struct {
     vel_engine *e;
     vel_collection *c;
+    const char *name;     /* of the collection, as in vel_write */
     int fd;               /* -1: none */
     int timeout_ms;       /* for a reply */
     uint32_t request;     /* the id of the last request on it */

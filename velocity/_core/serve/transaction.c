@@ -18,6 +18,7 @@ typedef struct {
     call_mode mode;
     bool returns_unmet;
     vel_collection *collection;  /* of the current operation */
+    const char *name;            /* of that collection */
     uint32_t entered;            /* calls of handler_enter to undo */
     vel_buffer bodies;
     vel_buffer *out;
@@ -29,7 +30,8 @@ static vel_status enter_collection(request_state *q, const transaction_operation
         if (handler_enter(q->a, op->collection.number, q->mode, &q->collection)) return DECLINED;
         q->entered++;
     }
-    return handler_may_use(q->collection, op->collection) ? VEL_OK : DECLINED;
+    q->name = handler_usable_name(q->collection, op->collection);
+    return q->name ? VEL_OK : DECLINED;
 }
 
 /* Append the body of a put to q->bodies, and replace w->body_size with its size. */
@@ -110,6 +112,7 @@ static vel_status read_writes(request_state *q, message_list operations, vel_wri
             return DECLINED;
         *w = op.write;
         w->collection = q->collection;
+        w->name = q->name;
         if (w->kind == WRITE_UNCHANGED) continue;
         w->hash = engine_hash(e, w->id, w->id_size);
         if (w->expiry) w->expiry += now;

@@ -18,7 +18,7 @@ static bool read_kind(span value, vel_write *w) {
     if (!read_text(value, &name)) return false;
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
         if (!equals(name, kinds[i].name)) continue;
-        write_begin(w, NULL, 0, NULL, 0, kinds[i].kind, kinds[i].require);
+        write_begin(w, NULL, NULL, 0, NULL, 0, kinds[i].kind, kinds[i].require);
         w->flags = kinds[i].flags;
         return true;
     }

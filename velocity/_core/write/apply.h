@@ -26,7 +26,7 @@ typedef enum {
     UNMET_PRESENT = 1,    /* a document with this id exists */
     UNMET_ABSENT = 2,     /* no document with this id exists */
     UNMET_SAME = 3,       /* the document differs from the expected one */
-    UNMET_DROPPED = 4,    /* the collection was dropped */
+    UNMET_DROPPED = 4,    /* the collection was dropped or renamed */
     UNMET_UNCHANGED = 5,  /* the collection was changed */
     UNMET_EDIT = 6        /* WRITE_EDIT is declined for this document: use the general path */
 } vel_unmet;

@@ -430,7 +430,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
     w->existed = 0;
     vel_status status = VEL_OK;
     vel_unmet unmet = UNMET_NONE;
-    if (w->collection->dropped) {
+    if (collection_gone(w->collection, w->name)) {
         unmet = UNMET_DROPPED;
     } else if (w->kind == WRITE_UNCHANGED) {
         uint64_t since = (uint64_t)w->expected_stamp;

@@ -122,7 +122,8 @@ cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_
             if not status:
                 status = arrow_body(rows.plan, &rows.array, at, &batch.bodies, &error)
             w = <vel_write *>(batch.writes.data + batch.writes.size)
-            write_begin(w, c.c, 0, <const void *>id_at, body_at - id_at, WRITE_PUT, REQUIRE_NONE)
+            write_begin(w, c.c, c._name, 0, <const void *>id_at, body_at - id_at, WRITE_PUT,
+                        REQUIRE_NONE)
             w.body = <const uint8_t *>body_at
             w.body_size = <uint32_t>(batch.bodies.size - body_at)
             batch.writes.size += sizeof(vel_write)

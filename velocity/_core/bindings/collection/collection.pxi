@@ -202,8 +202,7 @@ cdef class CollectionBase:
         self._engine._check(write)
         if self._is_gone():
             wait_for_catalog(self._engine.root)
-            raise NotFoundError(f"collection {self.name!r} was "
-                                + ("dropped" if collection_dropped(self.c) else "renamed"))
+            raise_gone(self.c, self._name)
         return 0
 
     @cython.final
@@ -216,7 +215,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline bint _may_be_renamed(self) noexcept:
-        """For calls of the core, which notices only a drop. If true, call `_check`."""
+        """For reads, in which the core notices only a drop. If true, call `_check`."""
         return collection_name(self.c) != self._name
 
     @cython.final
@@ -575,9 +574,8 @@ cdef class CollectionBase:
         """Initialize a write for `id` and prefetch its hash table slot."""
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
-        if self._may_be_renamed():
-            self._check()
-        write_begin(w, self.c, engine_hash(self.e, bytes, id_size), bytes, id_size, kind, require)
+        write_begin(w, self.c, self._name, engine_hash(self.e, bytes, id_size), bytes, id_size,
+                    kind, require)
         engine_prefetch_slot(self.e, self.c, w.hash)
         return 0
 
@@ -810,7 +808,9 @@ cdef class CollectionBase:
 
     cdef object _cas_result(self, vel_write *w, vel_status status, vel_outcome *outcome,
                             vel_error *error):
-        if status and (status != VEL_MISMATCH or collection_dropped(self.c)):
+        if status == VEL_MISMATCH and outcome.unmet == UNMET_DROPPED:
+            raise_gone(self.c, self._name)
+        if status and status != VEL_MISMATCH:
             self._check()
             if status == VEL_E_SCHEMA:
                 raise_invalid_document(w, error)

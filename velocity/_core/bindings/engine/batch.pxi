@@ -86,8 +86,6 @@ cdef class _Batch:
         cdef const char *bytes = NULL
         if c.e != self.engine.e:
             raise SchemaError(f"collection {c.name!r} belongs to another database")
-        if c._may_be_renamed():
-            c._check()
         if c._waiting is not None:
             self.is_inline = True
         if kind != WRITE_UNCHANGED:
@@ -96,8 +94,8 @@ cdef class _Batch:
         if buffer_reserve(&self.writes, sizeof(vel_write)):
             raise MemoryError()
         w = <vel_write *>(self.writes.data + self.writes.size)
-        write_begin(w, c.c, engine_hash(self.engine.e, bytes, size) if size else 0, bytes, size,
-                    kind, require)
+        write_begin(w, c.c, c._name, engine_hash(self.engine.e, bytes, size) if size else 0, bytes,
+                    size, kind, require)
         w.body = <const uint8_t *>self.bodies.size
         return w
 
@@ -269,7 +267,15 @@ cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t
 cdef int raise_mismatch(vel_write *w, int unmet) except -1:
     """Raise the exception for a write's unmet precondition."""
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL) if w.id_size else None
-    return raise_unmet(text_of(collection_name(w.collection)), id, unmet)
+    if unmet == UNMET_DROPPED:
+        raise_gone(w.collection, w.name)
+    return raise_unmet(text_of(w.name), id, unmet)
+
+
+cdef int raise_gone(vel_collection *c, const char *name) except -1:
+    """Raise the exception for a handle whose collection no longer has its name."""
+    raise NotFoundError(f"collection {text_of(name)!r} was "
+                        + ("dropped" if collection_dropped(c) else "renamed"))
 
 
 cpdef int raise_unmet(str name, object id, int unmet) except -1:
@@ -281,7 +287,7 @@ cpdef int raise_unmet(str name, object id, int unmet) except -1:
     if unmet == UNMET_ABSENT:
         raise NotFoundError(f"collection {name!r} has no document {id!r}")
     if unmet == UNMET_DROPPED:
-        raise NotFoundError(f"collection {name!r} was dropped")
+        raise NotFoundError(f"collection {name!r} was dropped or renamed")
     if unmet == UNMET_EDIT:
         raise EditDeclinedError
     if unmet == UNMET_UNCHANGED:

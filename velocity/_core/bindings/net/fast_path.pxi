@@ -308,7 +308,7 @@ cdef class FastPathCall:
         cdef Py_ssize_t id_size
         cdef const char *bytes = id_bytes(id, &id_size)
         cdef size_t split
-        write_begin(&w, NULL, 0, bytes, id_size, self._write_kind, self._require)
+        write_begin(&w, NULL, NULL, 0, bytes, id_size, self._write_kind, self._require)
         w.expiry = self._ttl
         if self._write_kind == WRITE_MERGE or self._write_kind == WRITE_EDIT:
             w.flags = WRITE_KEEP_EXPIRY

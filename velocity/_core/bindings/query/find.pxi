@@ -414,7 +414,7 @@ cdef class QueryBase(QueryExecutor):
         error.path[0] = error.what[0] = 0
         q.e, q.c, q.mode = self.e, self.c, MODE_ATTACHED
         try:
-            write_begin(&w, self.c, 0, NULL, 0, kind, REQUIRE_PRESENT)
+            write_begin(&w, self.c, self._name, 0, NULL, 0, kind, REQUIRE_PRESENT)
             w.flags = WRITE_KEEP_EXPIRY
             w.body, w.body_size = changes.data, <uint32_t>changes.size
             if only is not None:
@@ -478,9 +478,9 @@ cdef class QueryBase(QueryExecutor):
             status = self._apply_one(&w, now, APPLY_WANT_CURRENT, &outcome, &error)
             if status == VEL_OK:
                 return document_new(self._hold(), self.c.names, outcome.current.data)
-            if status == VEL_MISMATCH and outcome.unmet == UNMET_EDIT:
-                raise EditDeclinedError
-            if status == VEL_MISMATCH and not collection_dropped(self.c):
+            if status == VEL_MISMATCH and outcome.unmet in (UNMET_EDIT, UNMET_DROPPED):
+                raise_mismatch(&w, outcome.unmet)
+            if status == VEL_MISMATCH:
                 return None
             self._check()
             if status == VEL_E_SCHEMA:

@@ -28,6 +28,7 @@ cdef extern from "serve/queue_handler.h" nogil:
     ctypedef struct vel_queue:
         vel_engine *e
         vel_collection *c
+        const char *name
         call_mode mode
         vel_error *error
         uint64_t seq
@@ -69,7 +70,7 @@ def queue_call(CollectionBase c not None, bytes payload not None):
             or engine_enter(c.e)):
         return None
     error.path[0] = error.what[0] = 0
-    q.e, q.c, q.mode, q.error, q.seq = c.e, c.c, MODE_ATTACHED, &error, 0
+    q.e, q.c, q.name, q.mode, q.error, q.seq = c.e, c.c, c._name, MODE_ATTACHED, &error, 0
     buffer_borrow(&out, stack, sizeof(stack))
     status = queue_execute(&q, &request, &out, &applied)
     if status == VEL_BUSY or (q.seq and c.e.options.sync_writes):

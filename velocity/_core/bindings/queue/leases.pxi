@@ -17,6 +17,7 @@ cdef extern from "serve/renewal.h" nogil:
     ctypedef struct renewal_target:
         vel_engine *e
         vel_collection *c
+        const char *name
         int fd, timeout_ms
         uint32_t request
         const uint8_t *head
@@ -63,7 +64,7 @@ cdef class Renewer:
         cdef bint failed
         memset(&target, 0, sizeof(target))
         if collection is not None:
-            target.e, target.c = collection.e, collection.c
+            target.e, target.c, target.name = collection.e, collection.c, collection._name
         target.fd, target.head, target.head_size = fd, head, len(head)
         target.timeout_ms = <int>(1000 * timeout)
         target.request = 1 << 31  # far from the ids that the connection has used

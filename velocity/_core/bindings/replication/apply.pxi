@@ -44,7 +44,7 @@ cdef class Marker:
 
     def __init__(self, CollectionBase collection, str id):
         self.engine, self.collection, self.id = collection._engine, collection, id.encode()
-        write_begin(&self.write, collection.c,
+        write_begin(&self.write, collection.c, NULL,
                     engine_hash(collection.e, <const char *>self.id, len(self.id)),
                     <const char *>self.id, len(self.id), WRITE_PUT, REQUIRE_NONE)
 
