@@ -102,7 +102,7 @@ def test_data_before_close_notify_is_delivered(connect):
 def test_a_corrupt_record_is_an_error_after_the_data_before_it(connect):
     client, server = connect()
     client.send(1, CALL, b"intact")
-    os.write(client.socket.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
+    os.write(client.socket._socket.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
     assert server.receive().payload == b"intact"
     with pytest.raises(ssl.SSLError):
         server.receive()

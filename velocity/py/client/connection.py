@@ -16,7 +16,6 @@ from velocity._core.engine import (
     WAITING,
     ConnectionState,
     Mailbox,
-    has_input,
     is_query_call,
     is_queue_call,
     is_transaction_call,
@@ -25,7 +24,7 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
-from velocity.py.wire.features import MAILBOX_QUERIES, Features
+from velocity.py.wire.features import MAILBOX_CALLS, Features
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
     CALL,
@@ -108,7 +107,7 @@ class Connection(Channel):
 
         Raises one of BROKEN.
         """
-        if self.fast_path_ready:
+        if self.fast_path_ready or self.encrypted:
             return self.mailbox
         self.fast_path_ready = True
         if not self.about.get("mailboxes") or self.socket.family != socket.AF_UNIX:
@@ -163,7 +162,7 @@ class Connection(Channel):
 
     def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
         """Return the mailbox if the request is a call that the server's core may execute."""
-        if kind == CALL and MAILBOX_QUERIES in self.features:
+        if kind == CALL and MAILBOX_CALLS in self.features:
             if is_queue_call(payload) or is_query_call(payload) or is_transaction_call(payload):
                 return self.find_mailbox()
         return None
@@ -223,7 +222,7 @@ class Connection(Channel):
 
     def has_ended(self) -> bool:
         """Whether the server has closed the connection, or has sent something."""
-        return has_input(self.socket.fileno())
+        return self.readiness.has_input()
 
 
 def connected_to(address: Address, timeout: float) -> socket.socket:

@@ -34,13 +34,13 @@ class LoopConnection(LoopRequests):
         self.stopping = False  # it takes no new requests, and closes after the last reply
         self.failure: UnavailableError | None = None  # for the sent requests, once it is lost
         self.unresponsive = False  # it was lost because the server failed a probe
-        self._fd = connection.socket.fileno()
+        self._readiness = connection.readiness
         self._written = 0  # bytes
         self._awaits_space = self._is_shut_down = False
         self._progress = 0.0  # when data last moved, or the first request in flight began
         self._timer: TimerHandle | None = None
         self._monitored = False  # the timer or a probe is running
-        loop.add_reader(self._fd, self._read)
+        self._readiness.add_reader(loop, self._read)
 
     def _send_first(self) -> None:
         """Send the only request in flight."""
@@ -62,8 +62,8 @@ class LoopConnection(LoopRequests):
             if self._timer is not None:
                 self._timer.cancel()
             if not self.loop.is_closed():
-                self.loop.remove_reader(self._fd)
-                self.loop.remove_writer(self._fd)
+                self._readiness.remove_reader(self.loop)
+                self._readiness.remove_writer(self.loop)
             self.connection.close()
 
     def shut_down(self) -> None:
@@ -91,9 +91,9 @@ class LoopConnection(LoopRequests):
             self._written -= len(frames)
             return
         if rest and not self._awaits_space:
-            self.loop.add_writer(self._fd, self._flush)
+            self._readiness.add_writer(self.loop, self._flush)
         elif self._awaits_space and not rest:
-            self.loop.remove_writer(self._fd)
+            self._readiness.remove_writer(self.loop)
         self._awaits_space = bool(rest)
 
     def _read(self) -> None:

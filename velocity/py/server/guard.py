@@ -26,6 +26,7 @@ from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
 from velocity.py.server.session import Session
 from velocity.py.wire.frames import READ
+from velocity.py.wire.readiness import Readiness
 from velocity.py.wire.values import decoded
 
 
@@ -33,7 +34,11 @@ class Guard:
     """Answers the requests of one connection. Thread-safe."""
 
     def __init__(
-        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute, peer: int = -1
+        self,
+        db: VelocityDB,
+        permissions: Permissions,
+        execute: Execute = execute,
+        peer: Readiness | None = None,
     ) -> None:
         """For `peer`, see RunningQueries."""
         self.queries = RunningQueries(db.config, peer)

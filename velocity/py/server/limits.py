@@ -12,6 +12,7 @@ from velocity._core.limits import Limits
 from velocity.py.config.settings import Config
 from velocity.py.server.dispatch import WireCall
 from velocity.py.wire.handshake import STOPS
+from velocity.py.wire.readiness import Readiness
 
 MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
@@ -32,12 +33,12 @@ def query_memory(config: Config) -> int:
 class RunningQueries:
     """The queries and bulk writes of one connection. Thread-safe.
 
-    `peer` is the descriptor of the connection's socket if no other thread would notice a
-    disconnect, and otherwise -1.
+    `peer` is the connection's socket, if no other thread would notice a disconnect.
     """
 
-    def __init__(self, config: Config, peer: int = -1) -> None:
-        self._timeout, self._memory, self._peer = config.query_timeout, query_memory(config), peer
+    def __init__(self, config: Config, peer: Readiness | None = None) -> None:
+        self._timeout, self._memory = config.query_timeout, query_memory(config)
+        self._limits = Limits if peer is None else peer.limits
         self._running: set[Limits] = set()
         self._stopped = False
 
@@ -46,7 +47,7 @@ class RunningQueries:
         timeout, remedy = call.timeout, None
         if timeout is None and call.method.name not in _UNTIMED:
             timeout, remedy = self._timeout, _DEFAULT_REMEDY
-        limits = Limits(timeout, memory=self._memory, peer=self._peer, remedy=remedy)
+        limits = self._limits(timeout, memory=self._memory, remedy=remedy)
         self._running.add(limits)
         try:
             if self._stopped:

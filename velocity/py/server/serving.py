@@ -32,7 +32,7 @@ from velocity.py.server.watch_request import WatchIsIdle
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import OUTCOME_TEXT, error_data
-from velocity.py.wire.features import MAILBOX_QUERIES, UNMET
+from velocity.py.wire.features import MAILBOX_CALLS, UNMET
 from velocity.py.wire.frames import CALL, ERROR, HELLO, RESULT, WELCOME
 from velocity.py.wire.handshake import STOP_NOTICE, check_hello
 from velocity.py.wire.values import encoded
@@ -203,7 +203,7 @@ class Server:
             slot, generation = divmod(request.connection, 1 << 32)
             mark = {"place": slot, "turn": generation} if self._shared else {}
             # A mailbox is no faster for requests that Python must check.
-            features = [MAILBOX_QUERIES, UNMET]
+            features = [MAILBOX_CALLS, UNMET]
             about = welcome(self._db, features, mailboxes=not guard.checks_reads, **mark)
         except VelocityError as error:
             if isinstance(error, PermissionDeniedError):

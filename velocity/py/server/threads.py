@@ -241,7 +241,7 @@ class ThreadServer:
         """Answer a client's HELLO, or raise the error to send instead."""
         options = check_hello(hello)
         permissions = authenticate(self._db.config, options.get("token"), channel.peer_names())
-        guard = Guard(self._db, permissions, self._execute, channel.socket.fileno())
+        guard = Guard(self._db, permissions, self._execute, channel.readiness)
         with self._lock:
             if len(self._clients) >= (limit := clients_max()):
                 raise _TooManyClients(f"the server has reached its limit of {limit:,} connections")

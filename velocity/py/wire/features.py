@@ -14,9 +14,13 @@ Features = frozenset[str]
 
 EDITS = "edits"  # an APPLY may contain edit programs
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
-MAILBOX_QUERIES = "mailbox_queries"  # a mailbox accepts the CALL of a query
+MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
 UNMET = "unmet"  # a commit may request an unmet condition as its result
+
+# The name of MAILBOX_CALLS in 0.2.0, which no server may list. A TLS client of that release would
+# send plaintext, and a server behind a proxy cannot detect that a client uses TLS.
+_RETIRED = {"mailbox_queries": MAILBOX_CALLS}
 
 # The features that every server of this release offers.
 OFFERED: tuple[str, ...] = (EDITS, LIMITS, RENAMES)
@@ -27,4 +31,4 @@ def features_of(about: Mapping[str, Any]) -> Features:
     listed = about.get("features")
     if type(listed) is not list:
         return frozenset()
-    return frozenset(each for each in listed if type(each) is str)
+    return frozenset(_RETIRED.get(each, each) for each in listed if type(each) is str)

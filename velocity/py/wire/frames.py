@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.errors import UnavailableError
 from velocity.py.runtime.forks import closed_on_fork
+from velocity.py.wire.readiness import Readiness
 
 HELLO, WELCOME, ERROR, CALL, RESULT, CANCEL, PEER, MAILBOX = range(1, 9)
 READ, APPLY = 16, 17  # document requests that the core serves directly
@@ -69,6 +70,7 @@ class Channel:
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
         self.encrypted = hasattr(connected, "getpeercert")
+        self.readiness: Readiness = getattr(connected, "readiness", None) or Readiness(connected)
         self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
         self._recv_now: Callable[[int], bytes] | None = getattr(connected, "recv_now", None)
         self._buffer = bytearray()  # received but not yet parsed

@@ -14,6 +14,8 @@ import threading
 import time
 from typing import Any
 
+from velocity.py.wire.readiness import Readiness
+
 RECORD_SIZE = 16 << 10  # maximum plaintext bytes in a TLS record
 READ_SIZE = 64 << 10  # minimum bytes to request from the socket
 CHUNK_SIZE = 256 << 10  # maximum plaintext bytes that are encrypted at once
@@ -26,6 +28,8 @@ class TLSSocket:
     As with OpenSSL's own writes, data that was not reported as sent may already be encrypted, so
     the next send must begin with it. Closing sends no close_notify: frames carry their length, so
     the peer detects a truncation without it.
+
+    It has no `fileno`, so code that uses descriptors fails instead of sending plaintext.
     """
 
     def __init__(
@@ -53,7 +57,7 @@ class TLSSocket:
         except BaseException:
             connected.close()
             raise
-        self.family, self.fileno = connected.family, connected.fileno
+        self.family, self.readiness = connected.family, Readiness(connected)
         self.settimeout, self.gettimeout = connected.settimeout, connected.gettimeout
         self.setsockopt, self.getsockopt = connected.setsockopt, connected.getsockopt
         self.getsockname, self.getpeername = connected.getsockname, connected.getpeername
@@ -122,7 +126,7 @@ class TLSSocket:
         waiting. Requires a timeout.
         """
         if not self._received and self._end is None:
-            if not (records := os.read(self.fileno(), size)):
+            if not (records := os.read(self._socket.fileno(), size)):
                 return b""
             self._decrypt(records)
         received, self._received = self._received, b""
@@ -175,7 +179,7 @@ class TLSSocket:
                 self._unsent = memoryview(self._outgoing.read())
         try:
             # A socket with a timeout is in non-blocking mode.
-            self._unsent = self._unsent[os.write(self.fileno(), self._unsent) :]
+            self._unsent = self._unsent[os.write(self._socket.fileno(), self._unsent) :]
         except BlockingIOError:
             return False
         return not self._unsent
