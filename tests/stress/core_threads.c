@@ -257,7 +257,7 @@ static void maintain(scene *s) {
         if (engine_enter(e)) return;
         if (turn % 10 == 0) {
             CHECK(engine_flush(e, &error) == VEL_OK);
-            engine_health(e, &health);
+            engine_health(e, false, &health);
             CHECK(!health.log[0] && !health.compaction[0]);
             engine_stats(e, &stats);
         }

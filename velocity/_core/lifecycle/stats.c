@@ -2,11 +2,14 @@
 #include "lifecycle/stats.h"
 
 #include "checkpoint/checkpoint.h"
+#include "db/wake.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "log/manifest.h"
 
 #include <time.h>
+
+#define PROBE_WAIT ((int64_t)200000000)  /* ns; Kubernetes gives a probe one second by default */
 
 static void count_building(const vel_collection *c, vel_stats *out) {
     for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
@@ -61,18 +64,28 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     pthread_mutex_unlock(&e->commit_lock);
 }
 
-void engine_health(vel_engine *e, vel_health *out) {
+/* Take commit_lock. A probe waits only briefly, and polls because macOS has no timed lock. */
+static bool lock_for_health(vel_engine *e, bool probe) {
+    int64_t end = clock_monotonic_ns() + PROBE_WAIT;
+    while (mutex_acquire(&e->commit_lock, probe)) {
+        if (clock_monotonic_ns() > end) return false;
+        background_yield();
+    }
+    return true;
+}
+
+void engine_health(vel_engine *e, bool probe, vel_health *out) {
     vel_error error;
     memset(out, 0, sizeof *out);
-    vel_status status = VEL_OK;
+    bool gone = e->directory && manifest_check_exists(e->directory, &error);
+    bool locked = lock_for_health(e, probe);
     /* Compaction removes files that a read-only process still has open. */
-    if (e->options.read_only) status = manifest_check_exists(e->directory, &error);
-    else if (e->directory) status = log_check_exists(&e->log, &e->commit_lock, true, &error);
-    bool gone = status != VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    if (locked && !gone && e->directory && !e->options.read_only)
+        gone = log_check_segments(&e->log, true, &error) != VEL_OK;
     if (gone) snprintf(out->log, sizeof out->log, "%s", error.what);
     else if (atomic_get_acquire(&e->log.failed) && !e->options.read_only)
         snprintf(out->log, sizeof out->log, "%s", e->log.failed_text);
+    if (!locked) return;
     const char *disk = e->log.full_text[0] ? e->log.full_text : e->log.unsynced_text;
     snprintf(out->disk, sizeof out->disk, "%s", disk[0] ? disk : e->catalog_text);
     /* The documents were removed some other way. */

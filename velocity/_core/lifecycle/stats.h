@@ -31,6 +31,8 @@ typedef struct {
     char log[VEL_WHAT_MAX], disk[VEL_WHAT_MAX], compaction[VEL_WHAT_MAX];
     char expiry[VEL_WHAT_MAX], recovery[VEL_WHAT_MAX], clock[VEL_WHAT_MAX];
 } vel_health;
-void engine_health(struct vel_engine *e, vel_health *out);
+/* A `probe` does not wait for a long commit. It then checks only that the manifest exists and that
+ * the log has not failed. */
+void engine_health(struct vel_engine *e, bool probe, vel_health *out);
 
 #endif

@@ -213,13 +213,19 @@ static vel_status check_linked(const vel_segment *s, vel_error *error) {
     return vel_fail(error, VEL_E_IO, ENOENT, s->path, 0, REMOVED);
 }
 
+vel_status log_check_segments(const vel_log *log, bool all, vel_error *error) {
+    log_requires_lock(log);
+    for (uint32_t i = all ? 0 : log->count - !!log->count; i < log->count; i++)
+        if (!file_exists(log->directory, log->list[i]->path))
+            return vel_fail(error, VEL_E_IO, ENOENT, log->list[i]->path, 0, REMOVED);
+    return VEL_OK;
+}
+
 vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
                             vel_error *error) {
     vel_status status = manifest_check_exists(log->directory, error);
     pthread_mutex_lock(commit_lock);
-    for (uint32_t i = all ? 0 : log->count - !!log->count; i < log->count && !status; i++)
-        if (!file_exists(log->directory, log->list[i]->path))
-            status = vel_fail(error, VEL_E_IO, ENOENT, log->list[i]->path, 0, REMOVED);
+    if (!status) status = log_check_segments(log, all, error);
     pthread_mutex_unlock(commit_lock);
     return status;
 }

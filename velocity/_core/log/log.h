@@ -239,6 +239,8 @@ void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock);
  * open directory. Returns VEL_OK, or VEL_E_IO with ENOENT. */
 vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
                             vel_error *error);
+/* Like log_check_exists, for the segments only. Requires commit_lock. */
+vel_status log_check_segments(const vel_log *log, bool all, vel_error *error);
 /* Sync, truncate and unmap the full segments, and with `all` also the active one. Requires:
  * commit_lock is not held. */
 vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error);

@@ -137,10 +137,11 @@ bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode m
     return begun;
 }
 
-void job_wait_end(vel_engine *e, vel_waiter *w) {
-    pthread_mutex_lock(&e->commit_lock);
+bool job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode) {
+    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return false;
     waiters_wake(e, w, WAIT_NOTHING);
     pthread_mutex_unlock(&e->commit_lock);
+    return true;
 }
 
 void job_timer_stop(vel_engine *e) {

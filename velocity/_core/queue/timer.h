@@ -15,8 +15,9 @@
  * known, or the deadline has passed, it is woken after this returns. Returns false, with nothing
  * done, if the mode forbids waiting for the lock or reading an index page. */
 bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode);
-/* Wake a waiter with WAIT_NOTHING, unless it has been woken. Either way `wake` has returned. */
-void job_wait_end(vel_engine *e, vel_waiter *w);
+/* Wake a waiter with WAIT_NOTHING, unless it has been woken. Either way `wake` has returned.
+ * Returns false as job_wait_begin does. */
+bool job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode);
 /* Wake all waiters and stop the timer, when the engine closes. */
 void job_timer_stop(vel_engine *e);
 

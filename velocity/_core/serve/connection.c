@@ -115,6 +115,10 @@ static bool send_out(vel_connection *c) {
 
 /* --- requests --------------------------------------------------------------------------------- */
 
+static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
+    return &s->writes[(size_t)(c - s->slots) % WRITE_POOLS].queue;
+}
+
 /* Put a job in a queue, or park it if that is NULL. */
 static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
     job->slot = (uint32_t)(c - s->slots);
@@ -122,6 +126,8 @@ static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_
     job->checked = c->checked;
     s->held += job->held;
     c->open++;
+    job->deferred = queue == writes_of(s, c);
+    c->deferred += job->deferred;
     if (queue) job_queue_put(queue, job);
     else parked_begin(s, c, job);
 }
@@ -205,7 +211,7 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
     if (!status) {
         end_reply(s, c, m, at, timing);
     } else if (status == VEL_BUSY) {
-        enqueue(s, c, result.reads ? &s->reads.queue : &s->writes.queue, m);
+        enqueue(s, c, result.reads ? &s->reads.queue : writes_of(s, c), m);
     } else if (status == VEL_END) {
         enqueue(s, c, NULL, m);
     } else if (status == VEL_E_INVALID) {
@@ -243,6 +249,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
     case FRAME_READ:
     case FRAME_APPLY:
         if (needs_check(c->checked, m->kind)) enqueue(s, c, &s->calls, m);
+        else if (c->deferred && m->kind == FRAME_APPLY) enqueue(s, c, writes_of(s, c), m);
         else handle_inline(s, c, m);
         break;
     default:
@@ -354,6 +361,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     }
     if (job == c->parked) c->parked = NULL;
     if (!job->mail) c->open--;
+    c->deferred -= job->deferred;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
     } else if (job->kind) {

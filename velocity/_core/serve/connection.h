@@ -14,6 +14,7 @@
 
 #define RECEIVE_BYTES ((size_t)64 << 10)   /* per recv call */
 #define POOL_THREADS_MAX 4u
+#define WRITE_POOLS 4u
 
 typedef struct vel_mail vel_mail;
 
@@ -33,6 +34,7 @@ typedef struct {
     bool timer_armed;      /* the stall timer is running, from `since` */
     uint32_t watched;      /* POLLER_* */
     uint32_t open;         /* its requests in job queues */
+    uint32_t deferred;     /* those that went to its `writes` queue */
     frame_reader reader;
     size_t held;           /* bytes buffered in `reader`, as counted in the server's `held` */
     vel_buffer in;         /* received, but not processed because of backpressure */
@@ -72,7 +74,9 @@ struct vel_server {
     int64_t accept_again;             /* monotonic ns; 0: accepting */
     size_t held;                      /* bytes of requests received and not yet answered */
     uint64_t requests, refused;       /* atomic */
-    worker_pool reads, writes, waits, synced;
+    worker_pool reads, waits, synced;
+    worker_pool writes[WRITE_POOLS];  /* one thread each; a connection always uses the same */
+    uint32_t waits_pending;           /* atomic: unfinished jobs of `waits` */
     vel_job_queue calls, control, done;
     pthread_t thread;
     struct vel_server *next;          /* for forks (server_fork.c) */

@@ -15,6 +15,7 @@ typedef struct vel_job {
     uint8_t checked;       /* the connection's CHECK_* (server.h); FRAME_WELCOME sets them */
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
+    bool deferred;         /* it is counted in the connection's `deferred` */
     bool synced;           /* the reply is ready and waits for a sync */
     uint64_t seq;          /* the sequence number that must be durable */
     query_timing timing;   /* of a call that the core has executed */

@@ -33,6 +33,14 @@ static bool begin(vel_handler *a, vel_job *job, call_mode mode) {
     return begun;
 }
 
+/* Waits begin and end in the order of their requests, so none may overtake the `waits` queue. */
+static bool is_next(const vel_server *s) { return !atomic_get_acquire(&s->waits_pending); }
+
+static void defer(vel_server *s, vel_job *job) {
+    atomic_add_relaxed(&s->waits_pending, 1);
+    job_queue_put(&s->waits.queue, job);
+}
+
 void parked_begin(vel_server *s, vel_connection *c, vel_job *job) {
     parked_end(s, c);
     if (job->mail) c->open++;  /* from here on it is a request of the connection */
@@ -47,14 +55,16 @@ void parked_begin(vel_server *s, vel_connection *c, vel_job *job) {
         return;
     }
     job->end->ended = c->parked = job;
-    if (!begin(s->handler, job, MODE_NONBLOCK)) job_queue_put(&s->waits.queue, job);
+    if (!is_next(s) || !begin(s->handler, job, MODE_NONBLOCK)) defer(s, job);
 }
 
 void parked_end(vel_server *s, vel_connection *c) {
-    if (!c->parked) return;
-    atomic_add_relaxed(&c->parked->references, 1);  /* a write may end the wait first */
-    job_queue_put(&s->waits.queue, c->parked->end);
+    vel_job *job = c->parked;
     c->parked = NULL;
+    if (!job || (is_next(s) && job_wait_end(s->handler->engine, &job->waiter, MODE_NONBLOCK)))
+        return;
+    atomic_add_relaxed(&job->references, 1);  /* a write may end the wait first */
+    defer(s, job->end);
 }
 
 void *parked_main(void *context) {
@@ -62,11 +72,12 @@ void *parked_main(void *context) {
     vel_handler *a = pool->server->handler;
     for (vel_job *job; (job = job_queue_take(&pool->queue, -1, false));) {
         if (job->ended) {
-            job_wait_end(a->engine, &job->ended->waiter);
+            job_wait_end(a->engine, &job->ended->waiter, MODE_BLOCKING);
             job_free(job->ended);
         } else {
             begin(a, job, MODE_BLOCKING);
         }
+        __atomic_fetch_sub(&pool->server->waits_pending, 1, __ATOMIC_RELEASE);
     }
     /* A thread that has ended a wait may still be in `reply`, which uses the server. */
     pthread_mutex_lock(&a->engine->commit_lock);

@@ -247,9 +247,10 @@ void server_join(vel_server *s) {
 /* --- open and free ---------------------------------------------------------------------------- */
 
 static void for_each_queue(vel_server *s, void (*visit)(vel_job_queue *)) {
-    vel_job_queue *queues[] = {&s->reads.queue, &s->writes.queue, &s->waits.queue, &s->synced.queue,
+    vel_job_queue *queues[] = {&s->reads.queue, &s->waits.queue, &s->synced.queue,
                                &s->calls, &s->control, &s->done};
     for (size_t i = 0; i < sizeof queues / sizeof *queues; i++) visit(queues[i]);
+    for (size_t i = 0; i < WRITE_POOLS; i++) visit(&s->writes[i].queue);
 }
 
 static void free_parts(vel_server *s) {

@@ -111,14 +111,15 @@ vel_status workers_start(vel_server *s) {
     bool syncs = s->handler->engine->options.sync_writes;
     bool started = (!syncs || pool_start(s, &s->synced, sync_main, 1)) &&
                    pool_start(s, &s->waits, parked_main, 1) &&
-                   pool_start(s, &s->reads, slow_main, POOL_THREADS_MAX) &&
-                   pool_start(s, &s->writes, slow_main, POOL_THREADS_MAX);
+                   pool_start(s, &s->reads, slow_main, POOL_THREADS_MAX);
+    for (uint32_t i = 0; i < WRITE_POOLS && started; i++)
+        started = pool_start(s, &s->writes[i], slow_main, 1);
     return started ? VEL_OK : VEL_E_NOMEM;
 }
 
 void workers_stop(vel_server *s) {
     pool_stop(&s->reads);
-    pool_stop(&s->writes);
+    for (uint32_t i = 0; i < WRITE_POOLS; i++) pool_stop(&s->writes[i]);
     pool_stop(&s->waits);
     pool_stop(&s->synced);
 }

@@ -80,10 +80,10 @@ class Monitoring:
         from velocity.py.records.results import Level, level_of
 
         own, *others = self.engines()
-        results = [own.health()[check]]
+        results = [own.health(probe=True)[check]]
         for engine in others:
             with suppress(DatabaseClosedError):  # a snapshot is replacing it
-                results.append(engine.health()[check])
+                results.append(engine.health(probe=True)[check])
         return Level.ERROR in map(level_of, results)
 
     def _checks(self) -> dict[str, str]:

@@ -193,6 +193,15 @@ class Server:
             elif request.kind == ENDED and request.connection in self._sessions:
                 session, guard = self._sessions.pop(request.connection)
                 guard.queries.stop()
+                self._end_session(session)
+
+    def _end_session(self, session: Session) -> None:
+        """Release a session's resources in another thread, since that may wait for a commit."""
+        session.closed = True
+        if session.has_resources():
+            try:
+                self._start(session.close)
+            except RuntimeError:  # at a thread limit, or during exit
                 session.close()
 
     def _handshake(self, request: Request) -> tuple[int, bytes]:

@@ -48,6 +48,9 @@ class Session:
         self.cursor: ServedCursor | None = None
         self.closed = False
 
+    def has_resources(self) -> bool:
+        return any(each is not None for each in (self.watch, self.backup, self.cursor))
+
     def close(self) -> None:
         """Release the resources of a closed connection. Idempotent and thread-safe."""
         self.closed = True

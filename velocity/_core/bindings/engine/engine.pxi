@@ -387,15 +387,19 @@ cdef class Engine:
             "indexes_building": s.indexes_building, "index_progress": s.index_progress,
         }
 
-    def health(self):
-        """Return {check name: result}. A result is "ok", "ok: <remark>" or a problem."""
+    def health(self, bint probe=False):
+        """Return {check name: result}. A result is "ok", "ok: <remark>" or a problem.
+
+        With `probe`, the checks that would wait for a long commit pass or are omitted.
+        """
         cdef vel_health h
         self._check()
         with nogil:
-            engine_health(self.e, &h)
+            engine_health(self.e, probe, &h)
         # A torn tail or a clock that was ahead is only a remark: the engine has recovered.
         recovery, clock = text_of(h.recovery), text_of(h.clock)
         return {"log": text_of(h.log) or "ok", "disk": text_of(h.disk) or "ok",
                 "compaction": text_of(h.compaction) or "ok", "expiry": text_of(h.expiry) or "ok",
                 "recovery": f"ok: {recovery}" if recovery else "ok",
-                "clock": f"ok: {clock}" if clock else "ok", **follower_health(self.root)}
+                "clock": f"ok: {clock}" if clock else "ok",
+                **({} if probe else follower_health(self.root))}

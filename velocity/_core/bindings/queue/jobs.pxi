@@ -20,7 +20,7 @@ cdef extern from "queue/timer.h" nogil:
         void (*wake)(vel_waiter *w, wait_outcome outcome) noexcept nogil
     int64_t engine_now(const vel_engine *e)
     bint job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode)
-    void job_wait_end(vel_engine *e, vel_waiter *w)
+    bint job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode)
 
 cdef extern from "serve/queue_handler.h" nogil:
     enum:
@@ -142,7 +142,7 @@ cdef class JobWaiter:
                 woken = PY_LOCK_ACQUIRED == PyThread_acquire_lock_timed(
                     self.w.woken, request.duration // 1000, 1)
             if not woken:
-                job_wait_end(c.e, &self.w.waiter)
+                job_wait_end(c.e, &self.w.waiter, MODE_BLOCKING)
                 PyThread_acquire_lock_timed(self.w.woken, 0, 0)
             gil_request()
         gil_acquired()
@@ -154,4 +154,4 @@ cdef class JobWaiter:
         self.interrupted = True
         if not engine_is_inherited(e):
             with nogil:
-                job_wait_end(e, &self.w.waiter)
+                job_wait_end(e, &self.w.waiter, MODE_BLOCKING)
