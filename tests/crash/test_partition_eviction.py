@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import errno
 import random
 import threading
+from contextlib import contextmanager
 
 import pytest
 
 from support.crash.files import flip
 from support.store import contents
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import DEADLINE, attempts, eventually
+from velocity import StorageError
+from velocity._core import engine
 
 CACHE = 0.25  # MB
 MANY = 24_000  # documents: several times what the hash tables may hold with this cache
@@ -156,3 +160,38 @@ def test_corrupt_runs_are_rebuilt_after_eviction(filled):
             f"u{n}": (1 + (n % 20 == 0), document(n)) for n in range(MANY) if n % 50
         }
         assert "indexes were rebuilt" in db.health().checks["recovery"]
+
+
+@contextmanager
+def unreadable_runs():
+    """Fail this thread's reads of runs. All reads take turns, so that no other gets the fault."""
+    caller, turn, never = threading.get_ident(), threading.Lock(), 1 << 60
+
+    def observe(point, path, to, done, error):
+        if point == "read" and done:
+            turn.release()
+        elif point == "read":
+            assert turn.acquire(timeout=DEADLINE)
+            fails = path.endswith(".run") and threading.get_ident() == caller
+            engine.fault_set("read", 0 if fails else never, errno.EIO)
+
+    engine.fault_set("read", never, errno.EIO)
+    engine.file_watch(observe)
+    engine.write_buffer_size_set(20_000)  # so that each rebuild writes new runs
+    try:
+        yield
+    finally:
+        engine.write_buffer_size_set(0)
+        engine.fault_set("read", never, errno.EIO)
+        caller = None
+
+
+def test_rebuilds_that_do_not_help_end_with_the_error(filled):
+    """A call is retried after a rebuild, so a disk that fails every run must not cause more."""
+    with filled.open(cache_size=CACHE) as db:
+        users = db["users"]
+        with unreadable_runs(), pytest.raises(StorageError, match=r"\.run"):
+            for _ in attempts():
+                wait_for_eviction(db)
+                assert all(users.get_many([f"u{n}" for n in range(0, MANY, 10)]))
+        assert len(contents(users)) == MANY

@@ -21,7 +21,7 @@ from support.cluster.deployment import environment_for
 from support.processes.children import run_in_fork
 from support.processes.programs import Program
 from support.queues import BRIEF, HOUR, counted, outlives_lease
-from support.serving import Raw
+from support.serving import Raw, send_wait
 from support.waiting import DEADLINE, accept, attempts, eventually, join, read_some, receive
 from velocity.py.api.queue.calls import call_fields
 from velocity.py.api.queue.store import NOTHING, READY
@@ -43,13 +43,9 @@ def address(owner):
 
 
 def begin_wait(raw, queue, topics, seconds=HOUR):
-    """Return once the owner has parked the wait: it answers requests in order."""
+    """Return once the owner has received the wait. Waits begin and end in that order."""
     raw.greet()
-    raw.send(
-        3,
-        CALL,
-        encoded({**call_fields("wait", queue.jobs), "args": [topics, round(seconds * 1e9)]}),
-    )
+    send_wait(raw, 3, queue, topics, seconds)
     raw.send(4, CALL, encoded({**call_fields("time", queue.jobs), "args": []}))
     return raw.channel.receive().request == 4
 
@@ -72,12 +68,16 @@ def test_each_job_wakes_the_longest_waiting_consumer_of_its_topic(owner, address
             assert begin_wait(raw, queue, topics)
         gone.socket.shutdown(socket.SHUT_WR)
         assert gone.read_all() == b""
+        with Raw(address) as barrier:  # its reply follows the changes above
+            barrier.greet()
+            send_wait(barrier, 3, queue, seconds=0)
+            assert outcome(barrier) == NOTHING
         with owner.transaction() as tx:  # cancelled at once, so that no later check finds them
             for _ in range(2):
                 tx.delete("jobs", tx.enqueue(queue, 1, topic="a"))
         assert (outcome(first), outcome(second)) == (READY, READY)
         for raw in (other, last):  # a second wait ends the first
-            raw.send(5, CALL, encoded({**call_fields("wait", queue.jobs), "args": [[], 0]}))
+            send_wait(raw, 5, queue, seconds=0)
             assert outcome(raw) == NOTHING
 
 

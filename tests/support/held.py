@@ -1,4 +1,4 @@
-"""Pauses a call at a disk read, so that a test can make other calls concurrently.
+"""Pauses a call at a file operation, so that a test can make other calls concurrently.
 
 For a served database, a server thread does the read. With `anywhere`, whichever thread reads first
 is paused; use it when no other thread reads.
@@ -9,11 +9,12 @@ from __future__ import annotations
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from support.backends import OWNERS
-from support.waiting import join, wait_until_set
+from support.waiting import DEADLINE, join, wait_until_set
 from velocity._core import engine
 from velocity.py.server.dispatch import answer
 
@@ -61,3 +62,27 @@ class Held:
         self._go.set()
         join(self._thread)
         return self._result
+
+
+@contextmanager
+def long_commit(db) -> Iterator[None]:
+    """Hold the commit lock of a small database on disk: a write is paused while it grows the log."""
+    begun, resume = threading.Event(), threading.Event()
+    bulk = db.create_collection("bulk", if_not_exists=True)
+    writer = threading.Thread(target=bulk.put, args=("a", {"bytes": bytes(8 << 20)}), daemon=True)
+
+    def pause(point, *_):
+        if point == "allocate" and threading.get_ident() == writer.ident:
+            begun.set()
+            resume.wait(2 * DEADLINE)  # a test that waits for the lock reaches its deadline first
+
+    engine.file_watch(pause)
+    writer.start()
+    try:
+        wait_until_set(begun)
+        yield
+        assert "a" not in bulk, "the commit has ended before the block"
+    finally:
+        resume.set()
+        join(writer)
+        engine.file_watch(None)

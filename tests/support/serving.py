@@ -13,17 +13,19 @@ from typing import Any
 
 from support.processes.children import TESTS
 from support.processes.programs import Program
+from support.queues import HOUR
 from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAILBOX_PAYLOAD_MAX, WAITING, FastPathCall, RemoteNames
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.queue.calls import call_fields
 from velocity.py.client.pool import Connection
 from velocity.py.server.serving import Server
 from velocity.py.wire.addresses import address_of, reachable
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import ERROR, HELLO, WELCOME, Channel
+from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME, Channel
 from velocity.py.wire.handshake import hello
-from velocity.py.wire.values import decoded
+from velocity.py.wire.values import decoded, encoded
 
 CALLS = 200  # made by the child process of count_while_busy
 BUSY = 100_000_000  # numbers that the parent adds up during those calls
@@ -119,6 +121,12 @@ class MailCaller(Caller):
 
     def ask(self, kind: int, payload: bytes) -> Any:
         return self.mailbox.exchange(7, kind, payload, int)
+
+
+def send_wait(raw: Raw, request: int, queue, topics=(), seconds=HOUR) -> None:
+    """Request a wait for the jobs of a queue."""
+    arguments = [list(topics), round(seconds * 1e9)]
+    raw.send(request, CALL, encoded({**call_fields("wait", queue.jobs), "args": arguments}))
 
 
 @contextmanager

@@ -1,0 +1,131 @@
+"""During a long commit, writes wait, and the server answers reads, handshakes and probes."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+import velocity
+from support.console import console, fetch
+from support.core_calls import READS, WRITES, fill, prepare
+from support.held import long_commit
+from support.serving import Caller, Raw, send_wait
+from support.waiting import DEADLINE, eventually
+from velocity.py.api.queue.store import NOTHING, READY
+from velocity.py.wire.values import decoded
+
+
+@pytest.fixture
+def db(tmp_path):
+    with velocity.open(tmp_path / "data") as db:
+        fill(db)
+        yield db
+
+
+@pytest.fixture
+def server(db):
+    with velocity.serve(db, "127.0.0.1:0") as server:
+        with connect(server) as remote:
+            prepare(remote)
+        eventually(lambda: not server.clients)
+        yield server
+
+
+def connect(server):
+    return velocity.connect(*server.addresses, timeout=DEADLINE)
+
+
+def requests(server):
+    return server._core.counts()[1]
+
+
+def assert_serves_reads(server):
+    with connect(server) as remote:
+        assert "users" in remote.list_collections()
+        assert [name for name, read in READS.items() if not read(remote)] == []
+
+
+def outcome_of_wait(raw):
+    reply = raw.channel.receive()
+    return reply.request, decoded(reply.payload)["value"]
+
+
+@pytest.mark.unsampled
+@pytest.mark.parametrize("write", WRITES)
+def test_reads_are_served_while_a_write_waits(db, server, write):
+    with connect(server) as remote, ThreadPoolExecutor() as threads:
+        prepare(remote)
+        with long_commit(db):
+            before = requests(server)
+            written = threads.submit(WRITES[write], remote)
+            eventually(lambda: requests(server) > before)
+            for _ in range(5):  # a write may begin with reads of its own
+                assert_serves_reads(server)
+            assert not written.done()
+        assert written.result(DEADLINE)
+
+
+def test_the_first_read_of_a_collection_does_not_wait(db, tmp_path):
+    with velocity.open(tmp_path / "data") as other, velocity.serve(other, "127.0.0.1:0") as server:
+        with long_commit(db), connect(server) as remote:
+            assert READS["get"](remote)
+
+
+def test_waiting_writes_keep_their_order_and_delay_no_long_read(db, server):
+    counters = db.create_collection("counters")
+    with ExitStack() as stack:
+        callers = [stack.enter_context(Caller(*server.addresses, counters)) for _ in range(8)]
+
+        def send(numbers):
+            for key, caller in enumerate(callers):
+                for n in numbers:
+                    call = caller.names.put(str(key), {"n": n})
+                    caller.send(n, call.kind, call.payload)
+
+        for key, caller in enumerate(callers):
+            caller.put(str(key), {"n": 0})
+        with long_commit(db):
+            before = requests(server)
+            send(range(10, 110))
+            eventually(lambda: requests(server) == before + 800)
+            assert_serves_reads(server)
+        send(range(110, 210))
+        for caller in callers:
+            assert [caller.channel.receive().request for _ in range(200)] == list(range(10, 210))
+    assert {(each["n"], each.version) for each in counters.scan()} == {(209, 201)}
+
+
+def test_waits_for_jobs_begin_and_end(db, server):
+    queue = db.queue("empty")
+    with Raw(*server.addresses) as leaving, Raw(*server.addresses) as staying:
+        leaving.greet()
+        staying.greet()
+        send_wait(leaving, 3, queue)
+        with long_commit(db):
+            before = requests(server)
+            send_wait(staying, 3, queue)
+            send_wait(staying, 4, queue)  # ends the first
+            leaving.socket.close()
+            eventually(lambda: requests(server) >= before + 2 and server.clients == 1)
+            assert_serves_reads(server)
+        assert outcome_of_wait(staying) == (3, NOTHING)
+        queue.put("job")
+        assert outcome_of_wait(staying) == (4, READY)
+
+
+def test_a_change_stream_that_disconnects_delays_no_handshake(db, server):
+    with connect(server) as remote, remote["users"].watch() as watch:
+        db["users"].update("u9", {"visits": 1})
+        assert watch.next(DEADLINE).id == "u9"
+        with long_commit(db):
+            watch.close()
+            remote.close()
+            eventually(lambda: not server.clients)
+            assert_serves_reads(server)
+
+
+def test_http_probes_are_answered(db):
+    with console(db) as page, long_commit(db):
+        assert fetch(page.url, "livez")["ok"] and fetch(page.url, "readyz")["ok"]
