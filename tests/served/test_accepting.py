@@ -112,7 +112,7 @@ def test_failed_handshakes_are_logged_at_a_limited_rate(tls, monkeypatch, caplog
             with served.open_socket() as plain, contextlib.suppress(ConnectionError):
                 plain.sendall(b"GET / HTTP/1.1\r\n\r\n")
                 wait_until_closed(plain)
-        eventually(lambda: not served.server._connections)
+        eventually(lambda: served.server._rejections._suppressed == 7)
         assert len(caplog.records) == rejections.REPEATS_MAX
         served.server._rejections._period_end = 0
         eventually(lambda: "7 more connections failed or were rejected" in caplog.text)
