@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -11,6 +12,8 @@ from velocity._core.limits import Limits
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
+
+HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS has only the latter
 
 
 class Readiness:
@@ -23,6 +26,12 @@ class Readiness:
     def has_input(self) -> bool:
         """Whether the peer has sent something, or has closed the connection."""
         return has_input(self._socket.fileno())
+
+    def has_hung_up(self) -> bool:
+        """Whether the peer has closed the connection, even if its input is still unread."""
+        poller = select.poll()
+        poller.register(self._socket, HUNG_UP)
+        return bool(poller.poll(0))
 
     def limits(self, timeout: float | None, **more: Any) -> Limits:
         """Return limits that the peer cancels by disconnecting."""

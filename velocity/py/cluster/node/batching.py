@@ -6,7 +6,6 @@ barriers.
 
 from __future__ import annotations
 
-import select
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -25,7 +24,6 @@ from velocity.py.server.connection import ClientConnection
 from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decoded, encoded
 
-HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS has only the latter
 _SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments
 _GET = encoded({"method": "get"})[1:]  # a call is its number of fields, followed by its method
 
@@ -93,9 +91,7 @@ class RequestBatcher:
         They can wait in a socket for any length of time, such as while this process is paused.
         """
         if not self._burst.checked:
-            poller = select.poll()
-            poller.register(connection.socket, HUNG_UP)
-            if poller.poll(0):
+            if connection.readiness.has_hung_up():
                 raise EOFError("the client has disconnected")
             self._burst.checked = True
 
