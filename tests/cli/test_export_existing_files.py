@@ -90,12 +90,30 @@ def test_indexes_triggers_and_views_are_kept_and_no_trigger_fires():
 
 
 @pytest.mark.parametrize(
+    "module",
+    ["fts5(name, content=users)", "FTS5 (name, content = 'Users')", 'fts4(content="users", name)'],
+)
+def test_a_full_text_index_finds_the_new_rows(module):
+    script = f"""
+    CREATE VIRTUAL TABLE words USING {module};
+    INSERT INTO words (words) VALUES ('rebuild');
+    CREATE VIRTUAL TABLE unrelated USING fts5(name, content=users_of_old);
+    """
+    connect(TABLES + script).close()
+    assert export("users") == (0, "")
+    assert rows("words WHERE words MATCH 'Old'") == []
+    assert rows("words WHERE words MATCH 'Ann'") == [("Ann",), ("Ann",)]
+
+
+@pytest.mark.parametrize(
     ("script", "warning"),
     [
         ("CREATE INDEX x ON users (age)", "index 'x' was dropped"),
         ('CREATE INDEX x ON users ("age")', "index 'x' was dropped"),
         ("CREATE UNIQUE INDEX x ON users (name)", "CREATE UNIQUE INDEX x ON users (name)"),
         ("CREATE TRIGGER x UPDATE ON users BEGIN SELECT new.age; END", "trigger 'x' was dropped"),
+        ("CREATE TRIGGER x DELETE ON users BEGIN INSERT INTO users (age) VALUES (1); END", "'x'"),
+        ("CREATE VIRTUAL TABLE x USING fts5(age, content=users)", "index 'x' is outdated"),
         ("CREATE VIEW x AS SELECT age FROM users", "view 'x' does not fit"),
         ("CREATE TABLE x (n REFERENCES users (age))", "table 'x' does not fit"),
         ("INSERT INTO invoices VALUES ('z')", "'invoices' refers to rows that are not in 'users'"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
@@ -9,6 +10,7 @@ from contextlib import closing
 from velocity.py.cli.formats.sqlite import quoted
 
 LOCK_TIMEOUT = 10.0  # seconds
+_MISSING_COLUMN = re.compile("no such column|has no column named")
 
 
 def replace_tables(source: sqlite3.Connection, path: str) -> list[str]:
@@ -28,6 +30,7 @@ def replace_tables(source: sqlite3.Connection, path: str) -> list[str]:
         warnings: list[str] = []
         for name, definition in tables.items():
             warnings += _replace(source, target, name, definition)
+            warnings += _rebuild_text_indexes(target, name)
         warnings += (each for each in _invalid_views(target) if each not in invalid_before)
         for name in tables:
             warnings += _violated_foreign_keys(target, name)
@@ -55,11 +58,28 @@ def _replace(
             target.execute(sql)
             _compile_writes(target, table, indexed[name] if kind == "index" else columns)
         except sqlite3.Error as error:
-            if isinstance(error, sqlite3.IntegrityError) or "no such column" in str(error):
+            if isinstance(error, sqlite3.IntegrityError) or _MISSING_COLUMN.search(str(error)):
                 target.execute(f"DROP {kind} IF EXISTS {quoted(name)}")
                 warnings.append(f"{kind} {name!r} was dropped ({error}). Its definition: {sql}")
             else:
                 raise
+    return warnings
+
+
+def _rebuild_text_indexes(target: sqlite3.Connection, table: str) -> list[str]:
+    """Rebuild the FTS tables with this external content, whose row ids now refer to other rows."""
+    spellings = [table, f"[{table}]", *(q + table.replace(q, 2 * q) + q for q in "'\"`")]
+    content = "|".join(map(re.escape, spellings))
+    pattern = rf"(?is)\bUSING\W+fts[45]\b.*\bcontent\s*=\s*({content})\s*[,)]"
+    found = target.execute("SELECT name, sql FROM sqlite_master WHERE type = 'table'")
+    warnings = []
+    for name in [name for name, sql in found if re.search(pattern, sql)]:
+        try:
+            target.execute(f"INSERT INTO {quoted(name)} ({quoted(name)}) VALUES ('rebuild')")
+        except sqlite3.OperationalError as error:  # such as a missing column or tokenizer
+            if not target.in_transaction:
+                raise
+            warnings.append(f"full-text index {name!r} is outdated ({error}). Rebuild it")
     return warnings
 
 
