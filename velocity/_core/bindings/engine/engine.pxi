@@ -294,6 +294,7 @@ cdef class Engine:
         cdef const uint8_t *data = <const uint8_t *><const char *>metadata
         cdef size_t size = len(metadata)
         self.check_changeable()
+        collection._check()  # a rename waits for the caller (py/embedded/evolve.py)
         with nogil:
             status = catalog_set_metadata(self.e, collection.c, data, size, &error)
         count_catalog_change(self.root)

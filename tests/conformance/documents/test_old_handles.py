@@ -1,4 +1,4 @@
-"""Another client's handles of a storage backend, after their collection has lost its name."""
+"""Another client's handles, after their collection has lost its name."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ from support.stale_writes import BY_HANDLE, INC, Subject, state
 from support.waiting import DEADLINE
 from velocity import NotFoundError
 from velocity.backend import Change, StorageBackend
-
-pytestmark = pytest.mark.needs("storage_primitives")
 
 WITHOUT_EFFECT = {
     "get": lambda s: s.c.get("a"),
@@ -34,9 +32,11 @@ RENAMES = {
 
 
 @pytest.fixture
-def db(durable):
+def db(durable, backend):
+    if {"single_node", "storage_primitives"} <= set(backend.lacks):
+        pytest.skip("the fixture cannot open a second client of this backend")
     db = durable.open()
-    if type(db._backend).rename_entry is StorageBackend.rename_entry:
+    if getattr(type(db._backend), "rename_entry", None) is StorageBackend.rename_entry:
         pytest.skip("the backend does not support renames")
     return db
 
@@ -64,6 +64,7 @@ def test_a_handle_of_the_new_name_does_not_admit_the_old_one_to_a_commit(db, use
     assert list(db["people"]) == ["a"]
 
 
+@pytest.mark.needs("storage_primitives")
 def test_a_commit_requires_the_name(db, users):
     entry = users.backend.entry_of(users)
     db.rename_collection("users", "people")
@@ -71,6 +72,7 @@ def test_a_commit_requires_the_name(db, users):
     assert users.backend.commit([Change(entry.number, entry.metadata, name="people")])
 
 
+@pytest.mark.needs("storage_primitives")
 def test_open_scans_and_cursors_end(db, durable, users):
     users.put_many((f"u{n}", {"s": "x"}) for n in range(1000))
     with users.cursor({"s": "x"}, batch_size=10) as cursor:
@@ -84,6 +86,7 @@ def test_open_scans_and_cursors_end(db, durable, users):
 
 
 @pytest.mark.needs("watch")
+@pytest.mark.needs("storage_primitives")
 def test_a_change_stream_ends_and_resumes_under_the_new_name(db, durable, users):
     other = durable.open()
     with users.watch() as changes:
