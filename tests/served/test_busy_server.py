@@ -97,6 +97,19 @@ def test_waiting_writes_keep_their_order_and_delay_no_long_read(db, server):
     assert {(each["n"], each.version) for each in counters.scan()} == {(209, 201)}
 
 
+def test_a_pipelined_read_waits_only_for_a_write_of_its_document(db, server):
+    with Caller(*server.addresses, db["users"]) as caller:
+        caller.get("u1")
+        names = caller.names
+        calls = {3: names.update("u1", {"visits": 1}), 4: names.get("u1"), 5: names.get("u2")}
+        with long_commit(db):
+            for request, call in calls.items():
+                caller.send(request, call.kind, call.payload)
+            assert caller.channel.receive().request == 5
+        assert caller.channel.receive().request == 3
+        assert calls[4].answer(caller.channel.receive().payload)["visits"] == 1
+
+
 def test_waits_for_jobs_begin_and_end(db, server):
     queue = db.queue("empty")
     with Raw(*server.addresses) as leaving, Raw(*server.addresses) as staying:

@@ -126,8 +126,6 @@ static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_
     job->checked = c->checked;
     s->held += job->held;
     c->open++;
-    job->deferred = queue == writes_of(s, c);
-    c->deferred += job->deferred;
     if (queue) job_queue_put(queue, job);
     else parked_begin(s, c, job);
 }
@@ -135,8 +133,13 @@ static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_
 static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
                     const vel_message *m) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
-    if (!job) refuse(s, c, REFUSE_FULL, m->request, "out of memory for the request");
-    else put_job(s, c, queue, job);
+    if (!job) {
+        refuse(s, c, REFUSE_FULL, m->request, "out of memory for the request");
+        return;
+    }
+    job->deferred = queue == writes_of(s, c);
+    if (job->deferred) deferred_add(&c->deferred, m);
+    put_job(s, c, queue, job);
 }
 
 /* Move the reply that begins at `at` into a new job. Returns NULL, and closes the connection, if
@@ -249,7 +252,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
     case FRAME_READ:
     case FRAME_APPLY:
         if (needs_check(c->checked, m->kind)) enqueue(s, c, &s->calls, m);
-        else if (c->deferred && m->kind == FRAME_APPLY) enqueue(s, c, writes_of(s, c), m);
+        else if (deferred_precede(&c->deferred, m)) enqueue(s, c, writes_of(s, c), m);
         else handle_inline(s, c, m);
         break;
     default:
@@ -361,7 +364,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     }
     if (job == c->parked) c->parked = NULL;
     if (!job->mail) c->open--;
-    c->deferred -= job->deferred;
+    if (job->deferred) deferred_remove(&c->deferred);
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
     } else if (job->kind) {

@@ -5,6 +5,7 @@
 #ifndef VEL_CONNECTION_H
 #define VEL_CONNECTION_H
 
+#include "serve/deferred.h"
 #include "serve/poller.h"
 #include "serve/queue_handler.h"
 #include "serve/server.h"
@@ -34,7 +35,6 @@ typedef struct {
     bool timer_armed;      /* the stall timer is running, from `since` */
     uint32_t watched;      /* POLLER_* */
     uint32_t open;         /* its requests in job queues */
-    uint32_t deferred;     /* those that went to its `writes` queue */
     frame_reader reader;
     size_t held;           /* bytes buffered in `reader`, as counted in the server's `held` */
     vel_buffer in;         /* received, but not processed because of backpressure */
@@ -44,6 +44,7 @@ typedef struct {
     int64_t since;         /* monotonic ns: its last progress */
     vel_job *parked;       /* its wait for jobs, until the reply is sent; NULL: none */
     vel_mail *mail;        /* its mailbox, or that of the slot's previous connection; NULL: none */
+    deferred_requests deferred;  /* those that went to its `writes` queue */
 } vel_connection;
 
 /* A job queue, and the threads of the core that serve it. */
