@@ -17,6 +17,7 @@ from velocity.py.colonyos import RUNNING, ColonyOSAdapter, WorkflowSpec
 from velocity.py.colonyos.processes.candidates import QUEUE_ORDER, candidates
 from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.pieces import PIECE
+from velocity.py.mongodb import catalog
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +43,9 @@ def recorded():
     commands = []
     COMMANDS.on_start = commands.append
     try:
-        yield commands
+        with pytest.MonkeyPatch.context() as patch:  # without the periodic read of the catalog
+            patch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
+            yield commands
     finally:
         COMMANDS.on_start = None
 

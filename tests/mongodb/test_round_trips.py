@@ -50,6 +50,7 @@ class Recorder(monitoring.CommandListener, threading.local):
 
 
 RECORDER = Recorder()
+monitoring.register(RECORDER)  # not in a fixture: a worker may set this module up more than once
 
 
 @pytest.fixture(scope="module")
@@ -60,7 +61,6 @@ def url():
 
 @pytest.fixture(scope="module")
 def db(url):
-    monitoring.register(RECORDER)
     with velocity.connect(url, timeout=TIMEOUT) as db:
         for name, options in KINDS.items():
             db.create_collection(name, **options)
