@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import resource
 import subprocess
 import sys
 
 import pytest
 
 import velocity
-from support.processes.children import run_in_fork
 from support.store import contents
 from support.waiting import DEADLINE
-from velocity import StorageError
 
 pytestmark = pytest.mark.needs("directory")
 
@@ -50,16 +47,20 @@ print("served", end="")
 """
 
 
+def run_with_limit(files, code, *arguments):
+    """Use a new interpreter: a fork would inherit the descriptors of earlier tests."""
+    command = ["bash", "-c", f'ulimit -n {files}; exec "$0" -c "$@"', sys.executable, code]
+    done = subprocess.run(
+        [*command, *map(str, arguments)], capture_output=True, text=True, timeout=DEADLINE
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
 @pytest.mark.parametrize("mode", ["persistent", "hybrid", "memory-first"])
 @pytest.mark.parametrize("files", [60, 256])
 def test_many_segments_work_with_few_descriptors(tmp_path, mode, files):
-    command = f'ulimit -n {files}; exec "$0" -c "$@"'
-    arguments = [sys.executable, SERVE, str(tmp_path / "data"), mode, str(COUNT)]
-    done = subprocess.run(
-        ["bash", "-c", command, *arguments], capture_output=True, text=True, timeout=DEADLINE
-    )
-    assert done.returncode == 0, done.stderr
-    assert done.stdout == "served"
+    assert run_with_limit(files, SERVE, tmp_path / "data", mode, COUNT) == "served"
     assert velocity.verify(tmp_path / "data").ok
 
 
@@ -88,23 +89,25 @@ def test_reader_continues_when_the_owner_removes_segments(persistent, small_segm
         assert contents(reader["users"]) == expected
 
 
+READ_DELETED = """
+import pathlib, sys
+import pytest, velocity
+
+directory = pathlib.Path(sys.argv[1])
+with velocity.open(directory, storage_mode="persistent", cache_size=0.1, read_only=True) as db:
+    kept = {path: path.read_bytes() for path in directory.glob("*.seg")}
+    for path in kept:
+        path.unlink()
+    with pytest.raises(velocity.StorageError, match="was removed .* Reopen the database") as caught:
+        list(db["users"].scan())
+    assert any(str(path) in str(caught.value) for path in kept)
+    for path, data in kept.items():
+        path.write_bytes(data)
+    print(len(list(db["users"].scan())))
+"""
+
+
 def test_error_names_the_deleted_segment(persistent, small_segments):
     fill(persistent.open())
     persistent.close()
-
-    def read():
-        resource.setrlimit(resource.RLIMIT_NOFILE, (40, 40))
-        with velocity.open(
-            persistent.path, storage_mode="persistent", cache_size=0.1, read_only=True
-        ) as db:
-            kept = {path: path.read_bytes() for path in persistent.path.glob("*.seg")}
-            for path in kept:
-                path.unlink()
-            with pytest.raises(StorageError, match="was removed .* Reopen the database") as caught:
-                contents(db["users"])
-            assert any(str(path) in str(caught.value) for path in kept)
-            for path, data in kept.items():
-                path.write_bytes(data)
-            assert len(contents(db["users"])) == COUNT
-
-    assert run_in_fork(read) == ""
+    assert int(run_with_limit(40, READ_DELETED, persistent.path)) == COUNT
