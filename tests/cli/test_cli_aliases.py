@@ -108,7 +108,6 @@ def test_text_hides_aliased_keys_and_json_has_both(output):
 
 
 def test_cluster_members(output, tmp_path, monkeypatch):
-    pytest.importorskip("pysyncobj")
     address = f"127.0.0.1:{free_ports(1)[0]}"
     with velocity.open(tmp_path / "node", cluster=velocity.ClusterConfig("n1", address)):
         member = json.loads(output("cluster", "members", "--connect", address, "--json"))

@@ -53,8 +53,6 @@ def run(capsys):
 def serving(line):
     if "--tls" in line:
         issue_certificates(Path("certs"), "n1")
-    if "--node-id" in line:
-        pytest.importorskip("pysyncobj")
     words = line.replace("PORT", str(free_ports(1)[0])).split()
     command = [sys.executable, "-m", "velocity", *words, "-d", "data", "--json"]
     with Program(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as server:

@@ -110,8 +110,6 @@ WRITERS = {
 @pytest.mark.unsampled
 @pytest.mark.parametrize("example", LOCAL_EXAMPLES)
 def test_examples_without_a_server_run(example, shop, monkeypatch):
-    if "simulate" in example:
-        pytest.importorskip("pysyncobj")
     if "velocity search" in example:
         pytest.importorskip("tantivy")
     monkeypatch.setattr(sys, "stdin", io.StringIO("count users\n"))  # for the shell
@@ -120,7 +118,6 @@ def test_examples_without_a_server_run(example, shop, monkeypatch):
             assert writer in EXAMPLES
             assert main(arguments_of(writer)) == 0
     if "survivor" in example:
-        pytest.importorskip("pysyncobj")
         cluster = velocity.ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
         velocity.open("survivor", cluster=cluster).close()
     assert main(arguments_of(example)) == 0

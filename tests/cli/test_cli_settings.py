@@ -116,7 +116,6 @@ def test_memory_only_in_the_file_conflicts_with_a_directory_flag(toml):
 
 
 def test_node_flags_override_the_cluster_table_key_by_key():
-    pytest.importorskip("pysyncobj")
     tls = velocity.TLSConfig("ca.pem", "n1.pem", "n1.key", check_hostname=False)
     peers = {"n2": "127.0.0.1:7102"}
     assert serve_config(NODE, "--node-id", "n3").cluster == velocity.ClusterConfig(

@@ -158,7 +158,6 @@ def test_advice_for_an_address_that_requires_tls(error_of):
 
 
 def test_advice_for_the_directory_of_a_node(error_of):
-    pytest.importorskip("pysyncobj")
     (port,) = free_ports(1)
     with velocity.open("node", cluster=velocity.ClusterConfig("n1", f"127.0.0.1:{port}")) as db:
         db.create_collection("users")
@@ -193,7 +192,6 @@ def test_advice_for_a_server_that_is_not_a_node(action, error_of):
 def test_creating_an_unreplicated_collection_on_a_node_warns_once(
     command, node, level, warnings, tmp_path, monkeypatch, capsys
 ):
-    pytest.importorskip("pysyncobj")
     monkeypatch.chdir(tmp_path)
     Path("jobs.json").write_text('{"id": "a"}')
     address = f"127.0.0.1:{free_ports(1)[0]}"

@@ -8,17 +8,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.access import GRANTS, issue_certificates  # noqa: E402
-from support.cluster.clusters import free_ports  # noqa: E402
-from support.waiting import DEADLINE  # noqa: E402
-from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError  # noqa: E402
-from velocity.py.server import acceptor  # noqa: E402
-from velocity.py.wire.addresses import address_of  # noqa: E402
-from velocity.py.wire.frames import PEER, Channel  # noqa: E402
-from velocity.py.wire.values import decoded, encoded  # noqa: E402
+import velocity
+from support.access import GRANTS, issue_certificates
+from support.cluster.clusters import free_ports
+from support.waiting import DEADLINE
+from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError
+from velocity.py.server import acceptor
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.frames import PEER, Channel
+from velocity.py.wire.values import decoded, encoded
 
 ACCESS = [*GRANTS, Grant("admin", ["n*"]), Grant("read-write", ["app"])]
 

@@ -8,16 +8,14 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually  # noqa: E402
-from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
-from velocity.py.values.clock import fixed_time  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import eventually
+from velocity.py.cluster.raft.entries import CallBatch
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.replica import Failure, Replica
+from velocity.py.values.clock import fixed_time
+from velocity.py.wire.values import encoded
 
 
 def nested(depth):

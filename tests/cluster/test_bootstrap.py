@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from velocity import ClusterConfig, Config, FieldType, Schema, VelocityDB  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from velocity import ClusterConfig, Config, FieldType, Schema, VelocityDB
 
 
 def documents(collection):

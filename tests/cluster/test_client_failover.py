@@ -9,14 +9,12 @@ import time
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-import velocity.aio  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.cluster.nodes import Nodes  # noqa: E402
-from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
-from velocity import ConfigError, UnavailableError  # noqa: E402
+import velocity
+import velocity.aio
+from support.cluster.clusters import Cluster
+from support.cluster.nodes import Nodes
+from support.waiting import DEADLINE, eventually, run_async
+from velocity import ConfigError, UnavailableError
 
 pytestmark = pytest.mark.unsampled
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from velocity.py.cluster.node.clock import ClusterClock  # noqa: E402
+from velocity.py.cluster.node.clock import ClusterClock
 
 VOTERS = "n1", "n2", "n3"
 DAY = 86400

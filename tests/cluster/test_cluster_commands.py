@@ -9,14 +9,12 @@ import sys
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import ROOT, free_ports  # noqa: E402
-from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity import ClusterConfig, Config, TLSConfig, VelocityDB  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
+import velocity
+from support.cluster.clusters import ROOT, free_ports
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually
+from velocity import ClusterConfig, Config, TLSConfig, VelocityDB
+from velocity.py.cli import main
 
 
 @pytest.fixture

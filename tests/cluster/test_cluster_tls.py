@@ -7,12 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity.aio  # noqa: E402
-from support.certificates import Authority  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
+import velocity.aio
+from support.certificates import Authority
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually, run_async
 
 pytestmark = pytest.mark.unsampled
 

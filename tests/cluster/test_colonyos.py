@@ -10,15 +10,13 @@ import threading
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.clusters import ROOT, Cluster  # noqa: E402
-from support.colonyos.node import COLONY, TYPE, claims  # noqa: E402
-from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, eventually, join  # noqa: E402
-from velocity import Config, UnavailableError, restore  # noqa: E402
-from velocity.py.cluster.node.request_scope import RequestScope  # noqa: E402
-from velocity.py.colonyos import (  # noqa: E402
+from support.cluster.clusters import ROOT, Cluster
+from support.colonyos.node import COLONY, TYPE, claims
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually, join
+from velocity import Config, UnavailableError, restore
+from velocity.py.cluster.node.request_scope import RequestScope
+from velocity.py.colonyos import (
     Blueprint,
     BlueprintDefinition,
     Colony,
@@ -27,7 +25,7 @@ from velocity.py.colonyos import (  # noqa: E402
     FunctionSpec,
     Process,
 )
-from velocity.py.colonyos.storage.collections import LAYOUTS  # noqa: E402
+from velocity.py.colonyos.storage.collections import LAYOUTS
 
 COUNT = 30
 

@@ -8,14 +8,12 @@ from datetime import timedelta
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.colonyos.processes import COLONY, TYPE, add, spec  # noqa: E402
-from support.threads import run_threads  # noqa: E402
-from support.waiting import DEADLINE, attempts, eventually  # noqa: E402
-from velocity import DatabaseClosedError, UnavailableError  # noqa: E402
-from velocity.py.colonyos import (  # noqa: E402
+from support.cluster.clusters import Cluster
+from support.colonyos.processes import COLONY, TYPE, add, spec
+from support.threads import run_threads
+from support.waiting import DEADLINE, attempts, eventually
+from velocity import DatabaseClosedError, UnavailableError
+from velocity.py.colonyos import (
     SUCCESS,
     ColonyOSAdapter,
     Cron,
@@ -23,7 +21,7 @@ from velocity.py.colonyos import (  # noqa: E402
     Generator,
     WorkflowSpec,
 )
-from velocity.py.colonyos.storage.store import now  # noqa: E402
+from velocity.py.colonyos.storage.store import now
 
 pytestmark = pytest.mark.slow
 

@@ -7,15 +7,13 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from velocity import BatchOperation  # noqa: E402
-from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from velocity import BatchOperation
+from velocity.py.cluster.raft.entries import CallBatch
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.replica import Failure, Replica
+from velocity.py.wire.values import encoded
 
 THEN = datetime(2001, 1, 1, tzinfo=timezone.utc)  # the time of the log's entries
 IDS = [f"j{n:02}" for n in range(60)]

@@ -9,18 +9,16 @@ from contextlib import closing
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity import BatchOperation  # noqa: E402
-from velocity.py.cluster.raft.consensus import DATA  # noqa: E402
-from velocity.py.cluster.raft.entries import CallBatch, unpack  # noqa: E402
-from velocity.py.cluster.raft.members import REPLICA_META, Members  # noqa: E402
-from velocity.py.cluster.state.closed import closed_part, is_closed_filter  # noqa: E402
-from velocity.py.cluster.state.replica import Replica  # noqa: E402
-from velocity.py.wire.values import decoded, encoded  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually
+from velocity import BatchOperation
+from velocity.py.cluster.raft.consensus import DATA
+from velocity.py.cluster.raft.entries import CallBatch, unpack
+from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.state.closed import closed_part, is_closed_filter
+from velocity.py.cluster.state.replica import Replica
+from velocity.py.wire.values import decoded, encoded
 
 WAITING, RUN = {"state": "waiting"}, {"$set": {"state": "running"}}
 ADD_ONE = [{"$set": {"n": {"$add": ["$n", 1]}}}]

@@ -8,20 +8,18 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
-from support.cluster.nodes import Nodes  # noqa: E402
-from support.waiting import DEADLINE, eventually, join, repeat_until  # noqa: E402
-from velocity import BatchOperation, ConsistencyError  # noqa: E402
-from velocity.py.cluster.node import node  # noqa: E402
-from velocity.py.cluster.node.sender import Sender  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, blocked_syncs
+from support.cluster.nodes import Nodes
+from support.waiting import DEADLINE, eventually, join, repeat_until
+from velocity import BatchOperation, ConsistencyError
+from velocity.py.cluster.node import node
+from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.raft import entries
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.cluster.state.machine import DocumentStateMachine  # noqa: E402
-from velocity.py.cluster.state.outbox import Outbox  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.machine import DocumentStateMachine
+from velocity.py.cluster.state.outbox import Outbox
+from velocity.py.wire.values import encoded
 
 
 @pytest.fixture

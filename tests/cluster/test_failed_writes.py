@@ -11,18 +11,16 @@ from contextlib import closing
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.cluster.deployment import retried  # noqa: E402
-from support.cluster.nodes import Nodes  # noqa: E402
-from support.cluster.scenarios import Stage  # noqa: E402
-from support.waiting import DEADLINE, accept, eventually  # noqa: E402
-from velocity._core.waiting import Call, Wait  # noqa: E402
-from velocity.py.cluster.node.transport import Transport  # noqa: E402
-from velocity.py.wire.frames import PEER, Channel  # noqa: E402
-from velocity.py.wire.values import decoded, encoded  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.deployment import retried
+from support.cluster.nodes import Nodes
+from support.cluster.scenarios import Stage
+from support.waiting import DEADLINE, accept, eventually
+from velocity._core.waiting import Call, Wait
+from velocity.py.cluster.node.transport import Transport
+from velocity.py.wire.frames import PEER, Channel
+from velocity.py.wire.values import decoded, encoded
 
 
 @pytest.fixture

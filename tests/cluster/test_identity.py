@@ -9,13 +9,11 @@ import sys
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually
+from velocity import ClusterConfig, Config, VelocityDB
 
 NAMES = "n1", "n2", "n3"
 VELOCITY = sys.executable, "-m", "velocity"

@@ -10,15 +10,13 @@ from decimal import Decimal
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-import velocity.aio  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
-from velocity import BatchOperation as Op  # noqa: E402
-from velocity import Compare  # noqa: E402
-from velocity.py.api.methods import METHODS, Access, Target  # noqa: E402
+import velocity
+import velocity.aio
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually, run_async
+from velocity import BatchOperation as Op
+from velocity import Compare
+from velocity.py.api.methods import METHODS, Access, Target
 
 pytestmark = pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 

@@ -7,7 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
 pytest.importorskip("prometheus_client")
 
 import velocity  # noqa: E402

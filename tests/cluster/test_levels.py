@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import pytest
-
-pytest.importorskip("pysyncobj")
-
-from conformance.documents.test_documents_verbs import (  # noqa: E402, F401
+from conformance.documents.test_documents_verbs import (  # noqa: F401
     test_count_with_a_filter,
     test_database_has_the_document_methods,
     test_delete,
@@ -14,9 +11,9 @@ from conformance.documents.test_documents_verbs import (  # noqa: E402, F401
     test_put,
     test_update_merges,
 )
-from conformance.writes.test_batches import filled, test_batch_with_every_operation_kind  # noqa: E402, F401
+from conformance.writes.test_batches import filled, test_batch_with_every_operation_kind  # noqa: F401
 
-from support.backends import BACKENDS  # noqa: E402
+from support.backends import BACKENDS
 
 
 @pytest.fixture(params=["strong", "quorum", "eventual", "strong-client"])

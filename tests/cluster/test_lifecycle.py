@@ -14,21 +14,19 @@ import time
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.cluster.nodes import Nodes  # noqa: E402
-from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, accept, eventually  # noqa: E402
-from velocity import StorageError, UnavailableError  # noqa: E402
-from velocity._core import engine  # noqa: E402
-from velocity.py.cli.web.server import PageServer  # noqa: E402
-from velocity.py.cluster.raft.timing import Timing  # noqa: E402
-from velocity.py.cluster.state.replica import _applying  # noqa: E402
-from velocity.py.cluster.state.replica_backend import ReplicaConfig  # noqa: E402
-from velocity.py.values.clock import fixed_time  # noqa: E402
-from velocity.py.wire.addresses import address_of  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.cluster.nodes import Nodes
+from support.processes.programs import Program
+from support.waiting import DEADLINE, accept, eventually
+from velocity import StorageError, UnavailableError
+from velocity._core import engine
+from velocity.py.cli.web.server import PageServer
+from velocity.py.cluster.raft.timing import Timing
+from velocity.py.cluster.state.replica import _applying
+from velocity.py.cluster.state.replica_backend import ReplicaConfig
+from velocity.py.values.clock import fixed_time
+from velocity.py.wire.addresses import address_of
 
 pytestmark = pytest.mark.unsampled
 

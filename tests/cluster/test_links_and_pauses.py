@@ -6,9 +6,7 @@ import random
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.replacing import FAULTS, check, counted  # noqa: E402
+from support.cluster.replacing import FAULTS, check, counted
 
 
 @pytest.mark.slow

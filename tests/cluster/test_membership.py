@@ -7,12 +7,10 @@ import threading
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import eventually, join, run_async  # noqa: E402
-from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.waiting import eventually, join, run_async
+from velocity import ClusterConfig, Config, VelocityDB
 
 
 def roles(db):

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE  # noqa: E402
-from velocity import UnavailableError  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE
+from velocity import UnavailableError
 
 pytestmark = pytest.mark.slow
 

@@ -6,11 +6,9 @@ import itertools
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually
 
 LEVELS = "local", "eventual", "strong"
 

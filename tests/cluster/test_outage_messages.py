@@ -6,15 +6,13 @@ from contextlib import closing
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import DEADLINE  # noqa: E402
-from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
-from velocity.py.client.connection import connected_to  # noqa: E402
-from velocity.py.wire.addresses import address_of  # noqa: E402
-from velocity.py.wire.frames import CALL, ERROR, Channel  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.waiting import DEADLINE
+from velocity import ClusterConfig, Config, VelocityDB
+from velocity.py.client.connection import connected_to
+from velocity.py.wire.addresses import address_of
+from velocity.py.wire.frames import CALL, ERROR, Channel
 
 
 def test_a_request_without_a_leader_reports_that_it_had_no_effect(tmp_path):

@@ -7,16 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
-from support.waiting import DEADLINE, eventually, run_async  # noqa: E402
-from velocity import BatchOperation  # noqa: E402
-from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
-from velocity.py.cluster.raft.timing import Timing  # noqa: E402
-from velocity.py.runtime.runner import Runner  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, blocked_syncs
+from support.waiting import DEADLINE, eventually, run_async
+from velocity import BatchOperation
+from velocity.py.aio.database import AsyncVelocityDB
+from velocity.py.cli import main
+from velocity.py.cluster.raft.timing import Timing
+from velocity.py.runtime.runner import Runner
 
 
 def test_quorum_reads_continue_without_a_leader(tmp_path, monkeypatch, capsys):

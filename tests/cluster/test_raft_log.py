@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import random
 
-import pytest
-
-pytest.importorskip("pysyncobj")
-
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+from support.cluster.clusters import Cluster
+from support.waiting import eventually
 from velocity.py.cluster.node import (
-    log_store,  # noqa: E402
+    log_store,
     node,
 )
-from velocity.py.cluster.raft.log import RaftLog  # noqa: E402
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.simulation.disks import SimulatedLogStore  # noqa: E402
+from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.cluster.raft.members import Members
+from velocity.py.simulation.disks import SimulatedLogStore
 
 MEMBERS = Members(("n1",))
 

@@ -10,18 +10,16 @@ import time
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.cluster.nodes import Nodes  # noqa: E402
-from support.processes.children import run_in_fork  # noqa: E402
-from support.waiting import eventually  # noqa: E402
-from velocity import ClusterConfig  # noqa: E402
-from velocity._core import engine  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
-from velocity.py.cluster.recover import recover  # noqa: E402
-from velocity.py.cluster.replay import open_stopped  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.nodes import Nodes
+from support.processes.children import run_in_fork
+from support.waiting import eventually
+from velocity import ClusterConfig
+from velocity._core import engine
+from velocity.py.cli import main
+from velocity.py.cluster.recover import recover
+from velocity.py.cluster.replay import open_stopped
 
 TIMEOUT = 60
 EXPECTED = {

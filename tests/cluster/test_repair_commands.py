@@ -7,12 +7,10 @@ import sys
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import eventually
+from velocity.py.cli import main
 
 
 @pytest.fixture

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually, run_async  # noqa: E402
-from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
-from velocity.py.cluster.state.replica import _applying  # noqa: E402
-from velocity.py.runtime.runner import Runner  # noqa: E402
-from velocity.py.values.clock import fixed_time  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import eventually, run_async
+from velocity.py.aio.database import AsyncVelocityDB
+from velocity.py.cluster.state.replica import _applying
+from velocity.py.runtime.runner import Runner
+from velocity.py.values.clock import fixed_time
 
 
 def statuses(db):

@@ -10,20 +10,18 @@ from datetime import datetime, timezone
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.crash.files import cut, image, segments, used_size  # noqa: E402
-from support.faults import fault  # noqa: E402
-from support.waiting import DEADLINE, repeat_until  # noqa: E402
-from velocity._core import engine  # noqa: E402
-from velocity._core.codec import sized_join  # noqa: E402
-from velocity.py.cluster.raft.entries import CallBatch  # noqa: E402
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.cluster.state.replica import Failure, Replica  # noqa: E402
-from velocity.py.schema.definition import Schema  # noqa: E402
-from velocity.py.values.clock import fixed_time  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+import velocity
+from support.crash.files import cut, image, segments, used_size
+from support.faults import fault
+from support.waiting import DEADLINE, repeat_until
+from velocity._core import engine
+from velocity._core.codec import sized_join
+from velocity.py.cluster.raft.entries import CallBatch
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.replica import Failure, Replica
+from velocity.py.schema.definition import Schema
+from velocity.py.values.clock import fixed_time
+from velocity.py.wire.values import encoded
 
 SECOND = 10**9
 THEN = int(datetime(2001, 1, 1, tzinfo=timezone.utc).timestamp()) * SECOND

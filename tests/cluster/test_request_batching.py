@@ -8,14 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, blocked_syncs  # noqa: E402
-from support.waiting import DEADLINE, eventually, join, waitpid  # noqa: E402
-from velocity.py.server import threads as server_threads  # noqa: E402
-from velocity.py.wire.frames import CALL, ERROR  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, blocked_syncs
+from support.waiting import DEADLINE, eventually, join, waitpid
+from velocity.py.server import threads as server_threads
+from velocity.py.wire.frames import CALL, ERROR
+from velocity.py.wire.values import encoded
 
 THREADS, WRITES = 12, 20
 

@@ -7,13 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import DEADLINE, eventually, wait_until_set  # noqa: E402
-from velocity.py.cluster.raft.timing import Timing  # noqa: E402
-from velocity.py.wire.errors import OUTCOME_TEXT  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually, wait_until_set
+from velocity.py.cluster.raft.timing import Timing
+from velocity.py.wire.errors import OUTCOME_TEXT
 
 
 def test_heartbeats_continue_while_every_node_applies_a_long_entry(tmp_path):

@@ -7,16 +7,14 @@ import threading
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.cluster.replacing import check, counted  # noqa: E402
-from support.waiting import DEADLINE, eventually, join, wait_until_closed  # noqa: E402
-from velocity import ClusterConfig  # noqa: E402
-from velocity.py.cluster.node import node  # noqa: E402
-from velocity.py.cluster.replicated import ReplicatedCollection  # noqa: E402
-from velocity.py.server import threads  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.cluster.replacing import check, counted
+from support.waiting import DEADLINE, eventually, join, wait_until_closed
+from velocity import ClusterConfig
+from velocity.py.cluster.node import node
+from velocity.py.cluster.replicated import ReplicatedCollection
+from velocity.py.server import threads
 
 
 @pytest.fixture

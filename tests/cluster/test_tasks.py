@@ -10,14 +10,12 @@ import contextlib
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.waiting import eventually, run_async  # noqa: E402
-from velocity import aio  # noqa: E402
-from velocity.py.aio.database import AsyncVelocityDB  # noqa: E402
-from velocity.py.runtime.runner import Runner  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import eventually, run_async
+from velocity import aio
+from velocity.py.aio.database import AsyncVelocityDB
+from velocity.py.runtime.runner import Runner
 
 TASKS = 100
 

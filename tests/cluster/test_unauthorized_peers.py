@@ -8,15 +8,11 @@ import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import free_ports  # noqa: E402
-from support.waiting import DEADLINE, accept, eventually, receive, wait_until_closed  # noqa: E402
-from velocity import ClusterConfig, TLSConfig  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
+import velocity
+from support.cluster.clusters import free_ports
+from support.waiting import DEADLINE, accept, eventually, receive, wait_until_closed
+from velocity import ClusterConfig, TLSConfig
+from velocity.py.cli import main
 
 HOST = "127.0.0.1"
 

@@ -9,17 +9,15 @@ from collections import Counter
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.unequal_nodes import NAMES, UnequalNodes  # noqa: E402
-from support.threads import run_threads  # noqa: E402
-from support.waiting import attempts, eventually, repeat_until  # noqa: E402
-from velocity.py.simulation.arguments import JOBS, LARGE  # noqa: E402
-from velocity.py.simulation.contents import compare  # noqa: E402
-from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
-from velocity.py.simulation.ledger import Ledger  # noqa: E402
-from velocity.py.simulation.workload import Workload, create_collections  # noqa: E402
+import velocity
+from support.cluster.unequal_nodes import NAMES, UnequalNodes
+from support.threads import run_threads
+from support.waiting import attempts, eventually, repeat_until
+from velocity.py.simulation.arguments import JOBS, LARGE
+from velocity.py.simulation.contents import compare
+from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.ledger import Ledger
+from velocity.py.simulation.workload import Workload, create_collections
 
 CALLERS = 2  # per node
 LOCAL_HOUR = [{"$set": {"h": {"$hour": {"date": "$$NOW", "timezone": "Europe/Oslo"}}}}]

@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 import shutil
+from dataclasses import replace
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from dataclasses import replace
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.cluster.other_release import MARK  # noqa: E402
-from support.cluster.replacing import check, counted  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.other_release import MARK
+from support.cluster.replacing import check, counted
+from support.waiting import DEADLINE, eventually
+from velocity import ClusterConfig, Config, VelocityDB
 from velocity.py.api.methods import METHODS
-from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402
-from velocity.py.wire.values import encoded  # noqa: E402
+from velocity.py.cluster.raft.members import MEMBERS, unpack_members
+from velocity.py.wire.values import encoded
 
 NEWER = 1, 3
 

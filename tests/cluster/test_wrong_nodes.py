@@ -6,12 +6,10 @@ import sys
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster, free_ports  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
-from velocity import ClusterConfig, Config, VelocityDB  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster, free_ports
+from support.waiting import DEADLINE, eventually
+from velocity import ClusterConfig, Config, VelocityDB
 
 
 def start(directory, name, address, **about):

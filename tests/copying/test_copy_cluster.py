@@ -9,7 +9,6 @@ from support.cluster.clusters import Cluster
 from support.copying import MARKER, check_live_move, contents, fill, interrupt
 from support.waiting import DEADLINE, eventually
 
-pytest.importorskip("pysyncobj")
 pytestmark = pytest.mark.slow
 
 

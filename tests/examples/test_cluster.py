@@ -10,8 +10,6 @@ import pytest
 
 from support.waiting import DEADLINE
 
-pytest.importorskip("pysyncobj")
-
 ROOT = Path(__file__).parents[2]
 
 

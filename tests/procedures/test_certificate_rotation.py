@@ -9,12 +9,10 @@ import ssl
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.deployment import Deployment, retried, tls_flags  # noqa: E402
-from support.cluster.load import under_load  # noqa: E402
-from support.waiting import DEADLINE  # noqa: E402
+import velocity
+from support.cluster.deployment import Deployment, retried, tls_flags
+from support.cluster.load import under_load
+from support.waiting import DEADLINE
 
 pytestmark = pytest.mark.slow
 

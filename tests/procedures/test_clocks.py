@@ -7,11 +7,9 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.deployment import Deployment, retried  # noqa: E402
-from support.waiting import after_expiry, eventually  # noqa: E402
+import velocity
+from support.cluster.deployment import Deployment, retried
+from support.waiting import after_expiry, eventually
 
 pytestmark = pytest.mark.slow
 

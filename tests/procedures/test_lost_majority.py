@@ -7,10 +7,8 @@ import shutil
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.deployment import Deployment, retried  # noqa: E402
+import velocity
+from support.cluster.deployment import Deployment, retried
 
 pytestmark = pytest.mark.slow
 

@@ -9,13 +9,11 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.deployment import Deployment, retried  # noqa: E402
-from support.cluster.load import under_load  # noqa: E402
-from support.waiting import after_expiry, eventually, repeat_until  # noqa: E402
-from velocity.py.cluster.raft.members import MEMBERS, unpack_members  # noqa: E402
+import velocity
+from support.cluster.deployment import Deployment, retried
+from support.cluster.load import under_load
+from support.waiting import after_expiry, eventually, repeat_until
+from velocity.py.cluster.raft.members import MEMBERS, unpack_members
 
 OLD_PYTHON = os.environ.get("VELOCITY_OLD_PYTHON")
 OLD = OLD_PYTHON, "-m", "velocity"

@@ -6,11 +6,9 @@ import contextlib
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.deployment import Deployment, retried  # noqa: E402
-from support.waiting import eventually  # noqa: E402
+import velocity
+from support.cluster.deployment import Deployment, retried
+from support.waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -14,14 +14,12 @@ from urllib.request import urlopen
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-import velocity  # noqa: E402
-from support.cluster.clusters import Cluster  # noqa: E402
-from support.cluster.deployment import Deployment, environment_for  # noqa: E402
-from support.processes.children import run_in_fork  # noqa: E402
-from support.processes.programs import Program  # noqa: E402
-from support.waiting import DEADLINE, eventually  # noqa: E402
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.deployment import Deployment, environment_for
+from support.processes.children import run_in_fork
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.slow
 

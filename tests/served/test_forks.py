@@ -177,7 +177,6 @@ def test_asyncio_watch_that_waited_in_the_parent_works_in_a_fork(
 
 
 def test_a_fork_leaves_the_multiplexed_connection_to_its_parent(tmp_path, in_fork):
-    pytest.importorskip("pysyncobj")
     from support.cluster.nodes import Nodes
 
     with Nodes(tmp_path) as nodes:

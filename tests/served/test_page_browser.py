@@ -404,7 +404,6 @@ def test_a_read_only_server_hides_the_aliases_of_its_checks(browser, tmp_path):
 
 @pytest.mark.slow
 def test_a_cluster_through_a_failover(browser, tmp_path):
-    pytest.importorskip("pysyncobj")
     from support.cluster.clusters import Cluster
 
     with Cluster(tmp_path, timeout=DEADLINE) as cluster:

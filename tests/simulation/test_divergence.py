@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.scenarios import Stage  # noqa: E402
-from velocity.py.cluster.raft.divergence import DISPUTED, FORKED, OUTVOTED  # noqa: E402
-from velocity.py.simulation.disks import REQUEST  # noqa: E402
+from support.cluster.scenarios import Stage
+from velocity.py.cluster.raft.divergence import DISPUTED, FORKED, OUTVOTED
+from velocity.py.simulation.disks import REQUEST
 
 
 class Disaster(Stage):

@@ -5,14 +5,10 @@ from __future__ import annotations
 import itertools
 import random
 
-import pytest
-
-pytest.importorskip("pysyncobj")
-
-from velocity.py.cluster.raft.log import RaftLog  # noqa: E402
-from velocity.py.cluster.raft.members import Members  # noqa: E402
-from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine  # noqa: E402
-from velocity.py.simulation.site import SimulatedConsensus  # noqa: E402
+from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.cluster.raft.members import Members
+from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine
+from velocity.py.simulation.site import SimulatedConsensus
 
 
 def test_non_member_never_becomes_leader():

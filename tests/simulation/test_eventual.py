@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from velocity._core.engine import set_fixed_time  # noqa: E402
-from velocity.py.cluster.raft.log import Members  # noqa: E402
-from velocity.py.cluster.state import outbox  # noqa: E402
-from velocity.py.cluster.state.chunks import merge_arguments  # noqa: E402
-from velocity.py.cluster.state.last_write_wins import Merger  # noqa: E402
-from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
-from velocity.py.simulation.eventual import (  # noqa: E402
+from velocity._core.engine import set_fixed_time
+from velocity.py.cluster.raft.log import Members
+from velocity.py.cluster.state import outbox
+from velocity.py.cluster.state.chunks import merge_arguments
+from velocity.py.cluster.state.last_write_wins import Merger
+from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.eventual import (
     LAYOUT,
     NAME,
     EventualStateMachine,
     EventualWorld,
     SimulatedMerger,
 )
-from velocity.py.wire.values import encoded  # noqa: E402
+from velocity.py.wire.values import encoded
 
 
 @pytest.mark.parametrize("nodes", [1, 3, 5])

@@ -10,21 +10,19 @@ from importlib.util import find_spec
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.unequal_nodes import (  # noqa: E402
+from support.cluster.unequal_nodes import (
     apply_random_pipelines_everywhere,
     use_own_random_numbers,
 )
-from support.waiting import DEADLINE  # noqa: E402
-from velocity.py.api.methods import METHODS  # noqa: E402
-from velocity.py.cluster.state import operations  # noqa: E402
-from velocity.py.cluster.state.replica import Replica  # noqa: E402
-from velocity.py.cluster.writes import proposer  # noqa: E402
-from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
-from velocity.py.simulation.replica_node import ReplicaNode  # noqa: E402
-from velocity.py.simulation.replicas import ReplicaWorld  # noqa: E402
-from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE  # noqa: E402
+from support.waiting import DEADLINE
+from velocity.py.api.methods import METHODS
+from velocity.py.cluster.state import operations
+from velocity.py.cluster.state.replica import Replica
+from velocity.py.cluster.writes import proposer
+from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.replica_node import ReplicaNode
+from velocity.py.simulation.replicas import ReplicaWorld
+from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE
 
 
 def test_every_method_is_drawn_or_exempt():

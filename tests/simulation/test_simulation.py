@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.injected_faults import world_with  # noqa: E402
-from support.cluster.scenarios import SCENARIOS, play  # noqa: E402
-from velocity import CorruptionError  # noqa: E402
-from velocity.py.cli import main  # noqa: E402
-from velocity.py.simulation.disks import InvariantViolation  # noqa: E402
-from velocity.py.simulation.world import World  # noqa: E402
+from support.cluster.injected_faults import world_with
+from support.cluster.scenarios import SCENARIOS, play
+from velocity import CorruptionError
+from velocity.py.cli import main
+from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.world import World
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 3, 5])

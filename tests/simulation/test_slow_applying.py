@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from support.cluster.scenarios import Stage  # noqa: E402
-from velocity.py.simulation.disks import REQUEST  # noqa: E402
-from velocity.py.simulation.site import ShortBacklog  # noqa: E402
+from support.cluster.scenarios import Stage
+from velocity.py.simulation.disks import REQUEST
+from velocity.py.simulation.site import ShortBacklog
 
 
 @pytest.fixture

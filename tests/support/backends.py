@@ -138,7 +138,6 @@ def short_elections() -> Iterator[None]:
 @contextlib.contextmanager
 def node(level, settings) -> Iterator[Endpoint]:
     """One of three nodes in this process. Collections have the consistency level by default."""
-    pytest.importorskip("pysyncobj")
     if settings.get("read_only"):
         yield by_opening(settings)
         return

@@ -333,7 +333,6 @@ def test_the_import_reads_one_snapshot(postgres, target):
 
 
 def test_an_imported_directory_starts_a_cluster(run, tmp_path):
-    pytest.importorskip("pysyncobj")
     assert run()[0] == 0
     with Cluster(tmp_path, 1, timeout=600) as cluster:
         cluster.join("n2", "n1")

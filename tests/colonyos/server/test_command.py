@@ -152,7 +152,6 @@ def test_tls_without_client_certificates_and_with_renewal(tmp_path):
 
 @pytest.mark.slow
 def test_one_key_wins_when_three_servers_start_together(tmp_path):
-    pytest.importorskip("pysyncobj")
     with three_servers(tmp_path) as servers:
         (key,) = tmp_path.glob(f"*/{KEY_FILE}*")
         owner = Identity(key.read_text().strip())
@@ -164,7 +163,6 @@ def test_one_key_wins_when_three_servers_start_together(tmp_path):
 
 @pytest.mark.slow
 def test_a_node_without_a_majority_waits_and_can_be_stopped(tmp_path):
-    pytest.importorskip("pysyncobj")
     (config := tmp_path / "config.toml").write_text("timeout = 0.1")
     with Server(tmp_path / "n1", "--config", config, *node_flags()["n1"]) as server:
         assert "waiting for the cluster" in server.stderr.readline()

@@ -15,18 +15,16 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 
-pytest.importorskip("pysyncobj")
-
-from bench.colonyos.client import ErrorReply, Identity  # noqa: E402
-from support.cluster.deployment import VELOCITY, tls_flags  # noqa: E402
-from support.colonyos.clustered_site import ClusteredSite, start_site  # noqa: E402
-from support.colonyos.failover_load import Load, check, workflow  # noqa: E402
-from support.colonyos.programs import Server, add_colony, environment  # noqa: E402
-from support.colonyos.sites import COLONY, spec  # noqa: E402
-from support.colonyos.waits import LONG, Socket  # noqa: E402
-from support.waiting import DEADLINE, attempts, eventually  # noqa: E402
-from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED, WAITING  # noqa: E402
-from velocity.py.colonyos.server.workers import THREADS  # noqa: E402
+from bench.colonyos.client import ErrorReply, Identity
+from support.cluster.deployment import VELOCITY, tls_flags
+from support.colonyos.clustered_site import ClusteredSite, start_site
+from support.colonyos.failover_load import Load, check, workflow
+from support.colonyos.programs import Server, add_colony, environment
+from support.colonyos.sites import COLONY, spec
+from support.colonyos.waits import LONG, Socket
+from support.waiting import DEADLINE, attempts, eventually
+from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED, WAITING
+from velocity.py.colonyos.server.workers import THREADS
 
 pytestmark = pytest.mark.slow
 

@@ -52,7 +52,6 @@ def test_a_process_whose_input_is_too_large_fails_and_does_not_block_the_queue(s
 @pytest.mark.slow
 @pytest.mark.parametrize("parents", [["a", "b"], ["a"]], ids=["input", "closefailed"])
 def test_a_workflow_whose_outputs_exceed_a_raft_log_entry_can_fail(tmp_path, parents):
-    pytest.importorskip("pysyncobj")
     root = Identity()
     with Server(tmp_path, *node_flags(1)["n1"], COLONIES_SERVER_ID=root.id) as server:
         client = server.connect()

@@ -95,7 +95,6 @@ def test_a_server_without_the_queue_calls_keeps_its_other_metrics(monkeypatch):
 
 @pytest.mark.slow
 def test_a_node_without_a_majority_keeps_its_other_metrics(tmp_path):
-    pytest.importorskip("pysyncobj")
     with Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
         node = cluster.nodes["n1"]
         filled(node)

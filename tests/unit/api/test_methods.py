@@ -131,7 +131,6 @@ def test_only_released_settings_are_sent():
 
 
 def test_only_released_cluster_settings_are_sent(tmp_path):
-    pytest.importorskip("pysyncobj")
     own, other = "127.0.0.1:7101", "127.0.0.1:7102"
     cluster = velocity.ClusterConfig(
         "n1", own, join=[own, other], advertise="localhost:7101", election_timeout=1

@@ -52,7 +52,6 @@ def test_only_a_star_is_special_in_a_certificate_name():
 
 
 def test_a_cluster_requires_tls_and_grants_for_its_nodes(tmp_path):
-    pytest.importorskip("pysyncobj")
     plain = ClusterConfig("n1", "127.0.0.1:7001", {"n2": "127.0.0.1:7002"})
     secure = dataclasses.replace(plain, tls=TLSConfig("ca", "cert", "key"))
     with pytest.raises(ConfigError, match="access on a cluster node requires TLS"):

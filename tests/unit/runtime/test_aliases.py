@@ -35,7 +35,6 @@ def db(tmp_path, through_client):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     """The leader of a one-node cluster."""
-    pytest.importorskip("pysyncobj")
     cluster = ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
     with velocity.open(tmp_path_factory.mktemp("n1"), cluster=cluster, timeout=DEADLINE) as db:
         eventually(lambda: db.cluster.leader() == "n1")
