@@ -11,18 +11,18 @@ import re
 import shutil
 import sys
 import tempfile
-from collections import defaultdict
-from itertools import product
 from pathlib import Path
-from zlib import crc32
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
-from support.backends import DURABLE, EMBEDDED, MODES, NAMES, NEEDS, backend_named
+from support.backends import DURABLE, EMBEDDED, MODES, NEEDS, backend_named
+from support.selection import chosen_backend, needs_of
 from support.store import Store
 from support.waiting import DEADLINE
+
+pytest_plugins = ["support.selection"]
 
 settings.register_profile(
     "velocity",
@@ -64,13 +64,6 @@ MEMORY_ROOT, MIN_FREE_BYTES = "/dev/shm", 2 << 30
 CRASH_STATES, CRASH_SEED = 480, "1"
 
 
-def part(text):
-    number, count = map(int, text.split("/"))
-    if not 1 <= number <= count:
-        raise ValueError(text)
-    return number, count
-
-
 def pytest_addoption(parser):
     group = parser.getgroup("crash states", "simulated power loss and failing system calls")
     group.addoption("--crash-states", type=int, default=CRASH_STATES, metavar="N")
@@ -79,26 +72,6 @@ def pytest_addoption(parser):
         "--crash-run", type=int, metavar="N", help="repeat only the run with this number"
     )
     group.addoption("--crash-calls", choices=["some", "all"], default="some")
-    parser.addoption(
-        "--backend",
-        metavar="NAME|URL",
-        help=f"run the tests on this backend: {', '.join(NAMES)} (default: embedded), or a URL "
-        "in which {path} and {name} are unique to each test",
-    )
-    parser.addoption(
-        "--part",
-        type=part,
-        default=(1, 1),
-        metavar="K/N",
-        help="run the Kth of N parts of the tests",
-    )
-    parser.addoption(
-        "--modes",
-        choices=["some", "rest", "all"],
-        default="all",
-        help="some: half of a test's storage modes and cases, without those marked slow; "
-        "rest: the remaining cases, and at least one of each test of the core",
-    )
     group.addoption(
         "--damage",
         choices=["some", "all"],
@@ -119,91 +92,6 @@ def import_numpy_unwatched():
         import numpy  # noqa: F401
 
         process.__lsan_enable()
-
-
-# Tests of the Python layer, which --modes=rest does not repeat.
-ABOVE_THE_CORE = re.compile(
-    r"tests/(cli|colonyos|docs|examples|integrations|language|simulation|unit/(?!core/)\w+)/"
-)
-CONFORMANCE = Path(__file__).with_name("conformance")
-COLONYOS = CONFORMANCE.with_name("colonyos")
-IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
-    "ignore::pytest.PytestUnraisableExceptionWarning"
-)
-MANY_CASES = 4  # --modes=some takes every other case of a test with at least this many
-
-
-def mode_and_case(item):
-    """Return the storage mode in the item's parameters, or "", and the other parameters."""
-    parameters = item.callspec.id if hasattr(item, "callspec") else ""
-    mode = next((mode for mode in MODES if mode in parameters), "")
-    return mode, parameters.replace(mode, "")
-
-
-def some_of(items):
-    """Select every other mode of one test, and every other case if it has many.
-
-    A hash of the test's name decides which half.
-    """
-    if items[0].get_closest_marker("unsampled"):
-        return items
-    first = crc32(items[0].originalname.encode()) % 2
-    modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
-    modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
-    cases = cases[first::2] if len(cases) >= MANY_CASES else cases
-    wanted = set(product(modes, cases))
-    return [
-        item
-        for item in items
-        if mode_and_case(item) in wanted and not item.get_closest_marker("slow")
-    ]
-
-
-def sample(items, modes):
-    """The items that --modes=some or --modes=rest selects."""
-    tests, kept = defaultdict(list), set()
-    for item in items:
-        tests[item.nodeid.partition("[")[0]].append(item)
-    for name, its in tests.items():
-        some = set(some_of(its))
-        again = () if ABOVE_THE_CORE.match(name) else its
-        kept.update(some if modes == "some" else set(its) - some or again)
-    return kept
-
-
-def needs_of(item):
-    return [need for mark in item.iter_markers("needs") for need in mark.args]
-
-
-def runs_on(item, backend):
-    """Whether the test uses the backend at all, and in a storage mode that the backend has."""
-    parameters = item.callspec.params if hasattr(item, "callspec") else {}
-    modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
-    applies = backend.has_engine or not {CONFORMANCE, COLONYOS}.isdisjoint(item.path.parents)
-    return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
-
-
-def chosen_backend(config):
-    return backend_named(config.option.backend or "embedded")
-
-
-def pytest_collection_modifyitems(config, items):
-    for item in items:
-        if unknown := sorted(set(needs_of(item)) - set(NEEDS)):
-            raise pytest.UsageError(
-                f"{item.nodeid} needs {unknown}, expected one of {sorted(NEEDS)}"
-            )
-    kept, backend = items, chosen_backend(config)
-    if backend is not EMBEDDED:
-        kept = [item for item in items if runs_on(item, backend)]
-    if backend.has_engine and "same_process" in backend.lacks:
-        for item in kept:  # a connection may be dropped with the error that ended a call
-            item.add_marker(IGNORE_DROPPED_SOCKETS)
-    number, count = config.option.part
-    kept = kept[number - 1 :: count]
-    kept = set(kept) if config.option.modes == "all" else sample(kept, config.option.modes)
-    config.hook.pytest_deselected(items=[item for item in items if item not in kept])
-    items[:] = [item for item in items if item in kept]
 
 
 def pytest_collection_finish():

@@ -1,0 +1,145 @@
+"""A pytest plugin that selects tests by --backend, then by --modes, then by --part.
+
+PYTEST_DONT_REWRITE, because conftest.py imports this module before pytest loads it.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import defaultdict
+from hashlib import sha256
+from itertools import product
+from pathlib import Path
+from zlib import crc32
+
+import pytest
+
+from support.backends import EMBEDDED, MODES, NAMES, NEEDS, Backend, backend_named
+
+# Tests of the Python layer, which --modes=rest does not repeat.
+ABOVE_THE_CORE = re.compile(
+    r"tests/(cli|colonyos|docs|examples|integrations|language|simulation|unit/(?!core/)\w+)/"
+)
+CONFORMANCE = Path(__file__).parents[1] / "conformance"
+COLONYOS = CONFORMANCE.with_name("colonyos")
+IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
+    "ignore::pytest.PytestUnraisableExceptionWarning"
+)
+MANY_CASES = 4  # --modes=some takes every other case of a test with at least this many
+
+
+def part(text: str) -> tuple[int, int]:
+    number, count = map(int, text.split("/"))
+    if not 1 <= number <= count:
+        raise ValueError(text)
+    return number, count
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--backend",
+        metavar="NAME|URL",
+        help=f"run the tests on this backend: {', '.join(NAMES)} (default: embedded), or a URL "
+        "in which {path} and {name} are unique to each test",
+    )
+    parser.addoption(
+        "--part",
+        type=part,
+        default=(1, 1),
+        metavar="K/N",
+        help="run the Kth of N parts of the tests, by a hash of their ids",
+    )
+    parser.addoption(
+        "--modes",
+        choices=["some", "rest", "all"],
+        default="all",
+        help="some: half of a test's storage modes and cases, without those marked slow; "
+        "rest: the remaining cases, and at least one of each test of the core",
+    )
+
+
+def mode_and_case(item: pytest.Item) -> tuple[str, str]:
+    """Return the storage mode in the item's parameters, or "", and the other parameters."""
+    parameters = item.callspec.id if hasattr(item, "callspec") else ""
+    mode = next((mode for mode in MODES if mode in parameters), "")
+    return mode, parameters.replace(mode, "")
+
+
+def some_of(items: list[pytest.Item]) -> list[pytest.Item]:
+    """Select every other mode of one test, and every other case if it has many.
+
+    A hash of the test's name decides which half.
+    """
+    if items[0].get_closest_marker("unsampled"):
+        return items
+    first = crc32(items[0].originalname.encode()) % 2
+    modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
+    modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
+    cases = cases[first::2] if len(cases) >= MANY_CASES else cases
+    wanted = set(product(modes, cases))
+    return [
+        item
+        for item in items
+        if mode_and_case(item) in wanted and not item.get_closest_marker("slow")
+    ]
+
+
+def sample(items: list[pytest.Item], modes: str) -> set[pytest.Item]:
+    """The items that --modes=some or --modes=rest selects."""
+    tests, kept = defaultdict(list), set()
+    for item in items:
+        tests[item.nodeid.partition("[")[0]].append(item)
+    for name, its in tests.items():
+        some = set(some_of(its))
+        again = () if ABOVE_THE_CORE.match(name) else its
+        kept.update(some if modes == "some" else set(its) - some or again)
+    return kept
+
+
+def part_of(test_id: str, count: int) -> int:
+    """The part, from 1 to `count`, that has this test. It depends on no other test or option."""
+    return int.from_bytes(sha256(test_id.encode()).digest()[:8], "big") % count + 1
+
+
+def needs_of(item: pytest.Item) -> list[str]:
+    return [need for mark in item.iter_markers("needs") for need in mark.args]
+
+
+def runs_on(item: pytest.Item, backend: Backend) -> bool:
+    """Whether the test uses the backend at all, and in a storage mode that the backend has."""
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
+    applies = backend.has_engine or not {CONFORMANCE, COLONYOS}.isdisjoint(item.path.parents)
+    return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
+
+
+def chosen_backend(config: pytest.Config) -> Backend:
+    return backend_named(config.option.backend or "embedded")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in items:
+        if unknown := sorted(set(needs_of(item)) - set(NEEDS)):
+            raise pytest.UsageError(
+                f"{item.nodeid} needs {unknown}, expected one of {sorted(NEEDS)}"
+            )
+    kept, backend = items, chosen_backend(config)
+    if backend is not EMBEDDED:
+        kept = [item for item in items if runs_on(item, backend)]
+    if backend.has_engine and "same_process" in backend.lacks:
+        for item in kept:  # a connection may be dropped with the error that ended a call
+            item.add_marker(IGNORE_DROPPED_SOCKETS)
+    kept = set(kept) if config.option.modes == "all" else sample(kept, config.option.modes)
+    number, count = config.option.part
+    kept = {item for item in kept if part_of(item.nodeid, count) == number}
+    config.hook.pytest_deselected(items=[item for item in items if item not in kept])
+    items[:] = [item for item in items if item in kept]
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    if config.option.part != (1, 1):
+        command = shlex.join(["python", "-m", "pytest", *config.invocation_params.args])
+        terminalreporter.write_line(f"To repeat this part: {command}")
