@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import gc
 import json
 import multiprocessing
 import random
@@ -138,7 +139,13 @@ class Example:
             finally:
                 sys.settrace(previous)
 
-        results, lines = zip(*self._run_workers(worker, WORKERS))
+        # In CPython 3.11.7, ast.parse raises SystemError if a garbage collection switches
+        # to another thread that parses too (gh-106905). Flask parses code for each route.
+        gc.disable()
+        try:
+            results, lines = zip(*self._run_workers(worker, WORKERS))
+        finally:
+            gc.enable()
         workers = Counter(line for each in lines for line in each)
         self._raced.update(line for line, count in workers.items() if count > 1)
         return [item for each in results for item in each]
