@@ -738,6 +738,12 @@ def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | No
 def segment_size_set(size_min: int) -> None:
     """For tests: set the minimum segment size of every log in the process. 0 restores it."""
 
+def work_count_start() -> None:
+    """For tests: count the examined documents, and pool no buffers. Call it before any open."""
+
+def work_examined() -> int:
+    """For tests: return the number of documents that all engines' scans have examined."""
+
 def write_buffer_size_set(size: int) -> None:
     """For tests: flush the write buffer to a run at this many bytes. 0 restores the default."""
 

@@ -10,6 +10,7 @@
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
 #include "db/wake.h"
+#include "db/work.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
@@ -89,6 +90,7 @@ static vel_status cover(grower *g, uint64_t end) {
     vel_status status = allow_changes(g);
     while (!status && cursor >> 32 < end) {
         size_t count = partitions_walk(ix->collection, &cursor, end, slots, &done);
+        work_examine(count);
         for (size_t i = 0; i < count && !status; i++) {
             if (i + PREFETCH_AHEAD < count)
                 __builtin_prefetch(slab_at(&g->e->slab, table_slot_ref(slots[i + PREFETCH_AHEAD])));

@@ -4,6 +4,7 @@
 #include "db/catalog.h"
 #include "db/column_memory.h"
 #include "db/wake.h"
+#include "db/work.h"
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/tag_filter.h"
@@ -361,6 +362,7 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
         uint64_t end = cursor >> 32;
         if (partitions_fault_in_next(e, c, &end, NULL)) partitions_set_resident(c);
         size_t count = partitions_walk(c, &cursor, end, slots, &done);
+        work_examine(count);
         /* Remove visited slots, or the table would grow with each fault-in. But a walk that has
          * stopped within a tag needs its leaf unchanged. */
         bool removes = c->partitions && c->partitions->left && !(uint32_t)cursor;

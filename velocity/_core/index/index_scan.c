@@ -1,5 +1,6 @@
 /* index_scan.c: scans an index in slices, counts entries, and reads the documents that entries
  * refer to. See index.h. */
+#include "db/work.h"
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
@@ -57,6 +58,7 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
         if (n == capacity) memcpy(c->last, at.key, at.size);
     }
     latch_leave(&ix->latch);
+    work_examine(n);
     if (vel_unlikely(at.unloaded) && !n) return VEL_BUSY;
     if (vel_unlikely(at.unloaded)) memcpy(c->last, at.bytes, c->last_size);
     c->begun = true;

@@ -108,6 +108,7 @@ static void compactor_throttle(vel_engine *e, int64_t took) {
 }
 
 static void *compactor_main(void *argument) {
+    thread_set_name("vel-compact");
     vel_engine *e = argument;
     vel_error error;
     for (;;) {
@@ -149,6 +150,7 @@ static void preallocate_region(vel_engine *e) {
 }
 
 static void *checkpointer_main(void *argument) {
+    thread_set_name("vel-checkpoint");
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
@@ -187,6 +189,7 @@ static bool preallocator_wait(vel_engine *e) {
 }
 
 static void *preallocator_main(void *argument) {
+    thread_set_name("vel-preallocate");
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
@@ -251,6 +254,7 @@ static bool flusher_wait(vel_engine *e, int64_t delay) {
 }
 
 static void *flusher_main(void *argument) {
+    thread_set_name("vel-flush");
     vel_engine *e = argument;
     bool reap_failed = false, trimmed = true;
     uint64_t stored = 0;

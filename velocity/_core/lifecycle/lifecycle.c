@@ -9,6 +9,7 @@
 #include "db/catalog.h"
 #include "db/engine.h"
 #include "db/wake.h"
+#include "db/work.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
 #include "keydir/evict.h"
@@ -134,7 +135,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
                             vel_error *error) {
     vel_engine *e = calloc(1, sizeof *e);
     if (!e) return VEL_E_NOMEM;
-    buffers_enable_pool();
+    if (!work_is_counted()) buffers_enable_pool();
     e->options = *options;
     e->options.bounded = options->bounded && (options->data_dir || options->max_memory);
     e->options.sync_writes = options->sync_writes && options->data_dir;

@@ -3,6 +3,7 @@
 
 #include "checkpoint/checkpoint.h"
 #include "db/engine.h"
+#include "db/work.h"
 #include "log/faults.h"
 #include "log/log.h"
 
@@ -85,6 +86,15 @@ static PyObject *set_write_buffer_size(PyObject *module, PyObject *size) {
     Py_RETURN_NONE;
 }
 
+static PyObject *start_work_count(PyObject *module, PyObject *unused) {
+    work_count_start();
+    Py_RETURN_NONE;
+}
+
+static PyObject *get_work_examined(PyObject *module, PyObject *unused) {
+    return PyLong_FromUnsignedLongLong(work_examined());
+}
+
 static PyObject *set_hash_mask(PyObject *module, PyObject *mask) {
     unsigned long long bits = PyLong_AsUnsignedLongLong(mask);
     if (PyErr_Occurred()) return NULL;
@@ -114,6 +124,11 @@ static PyMethodDef METHODS[] = {
     {"write_buffer_size_set", set_write_buffer_size, METH_O,
      "write_buffer_size_set($module, size)\n--\n\n"
      "Flush the write buffer at this size in bytes. 0 restores the default."},
+    {"work_count_start", start_work_count, METH_NOARGS,
+     "work_count_start($module)\n--\n\n"
+     "Count the examined documents, and pool no buffers (db/work.h)."},
+    {"work_examined", get_work_examined, METH_NOARGS,
+     "work_examined($module)\n--\n\nReturn the number of documents examined so far."},
     {"clock_shift", shift_clock, METH_O,
      "clock_shift($module, seconds)\n--\n\n"
      "Shift the wall clock that engines read forward by this many seconds."},

@@ -2,6 +2,7 @@
 
 #include "query/column_cache.h"
 
+#include "db/work.h"
 #include "query/column_rows.h"
 #include "value/value_write.h"
 #include "write/reap.h"
@@ -123,7 +124,10 @@ bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
     return false;
 }
 
-void column_cache_leave(vel_collection *c) { pthread_rwlock_unlock(&c->columns_lock); }
+void column_cache_leave(vel_collection *c) {
+    work_examine(collection_count(c));
+    pthread_rwlock_unlock(&c->columns_lock);
+}
 
 const uint8_t *cached_value(const cached_column *column, size_t row, uint8_t *buffer,
                             const uint8_t **end) {

@@ -5,6 +5,7 @@
  * kept between slices. Within a slice each range has a cursor, and a heap of the cursors selects
  * the next entry.
  */
+#include "db/work.h"
 #include "keydir/evict.h"
 #include "query/query.h"
 
@@ -38,6 +39,7 @@ query_merge *query_merge_new(const query_source *s) {
 static bool head_next(merge_head *h, bool reverse) {
     const query_range *r = h->range;
     if (!btree_next(&h->at)) return false;
+    work_examine(1);
     if (reverse ? bytes_order(h->at.key, h->at.size, r->begin, r->begin_size) < 0
                 : bytes_order(h->at.key, h->at.size, r->end, r->end_size) >= 0)
         return false;

@@ -1,6 +1,7 @@
 /* log_order_scan.c: see log_order_scan.h. */
 #include "scan/log_order_scan.h"
 
+#include "db/work.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
 #include "log/compressed.h"
@@ -59,6 +60,7 @@ static vel_status visit_memory(vel_log_scan *s, size_t *found, log_scan_visit vi
         if (block_is_cold(e, block)) status = add_pointer(s, header);
         else status = visit(context, block_record(e, block), header);
     }
+    work_examine(count);
     *found += count;
     return status;
 }

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "db/block.h"
+#include "db/work.h"
 #include "keydir/read.h"
 
 /* Slices are sized so that the whole bitmap is read only a few times, while blocks retired during a
@@ -45,6 +46,7 @@ vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk,
             m->bits[ref / 64] |= (uint64_t)1 << ref % 64;
         }
         *count += found;
+        work_examine(found);
     }
     return VEL_OK;
 }

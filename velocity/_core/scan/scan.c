@@ -1,6 +1,7 @@
 /* scan.c: see scan.h. A walk is pinned for one slice of the hash table, never across slices. */
 #include "scan/scan.h"
 
+#include "db/work.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
 
@@ -44,7 +45,8 @@ vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
     if (!status) status = engine_readable(e, c);
     if (!status) count = partitions_walk(c, &walk->cursor, end, slots, &walk->done);
     partitions_unpin(c);
-    for (size_t i = 0; i < count && !status; i++) {
+    size_t i = 0;
+    for (; i < count && !status; i++) {
         if (i + PREFETCH_RECORDS < count) {
             const uint8_t *ahead = slab_at(&e->slab, table_slot_ref(slots[i + PREFETCH_RECORDS]));
             __builtin_prefetch(ahead);
@@ -52,6 +54,7 @@ vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
         }
         status = visit_block(&v, slab_at(&e->slab, table_slot_ref(slots[i])));
     }
+    work_examine(i);
     epoch_pin_give(slot);
     free(slots);
     buffer_free(&v.cold);

@@ -2,6 +2,7 @@
 #include "write/ids.h"
 
 #include "db/block.h"
+#include "db/work.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
 #include "scan/log_order_scan.h"
@@ -249,6 +250,7 @@ static vel_status copy_slice(const vel_collection *c, const vel_range *r, bool r
         ids[(*count)++] = (vel_id){arena->size, at->size};
         arena->size += at->size;
     }
+    work_examine(*count);
     return vel_unlikely(at->unloaded) ? VEL_END : VEL_OK;
 }
 
