@@ -18,15 +18,16 @@ from hypothesis import HealthCheck, settings
 
 import velocity
 from support.backends import DURABLE, EMBEDDED, MODES, NEEDS, backend_named
-from support.selection import chosen_backend, needs_of
+from support.seeds import DEFAULT_SEED, SEED
+from support.selection import OPTIONAL_FOLDERS, chosen_backend, needs_of
 from support.store import Store
 from support.waiting import DEADLINE
 
-pytest_plugins = ["support.selection"]
+pytest_plugins = ["support.selection", "support.skips"]
 
 settings.register_profile(
     "velocity",
-    derandomize=True,
+    derandomize=SEED == DEFAULT_SEED,
     database=None,
     deadline=None,
     max_examples=40,
@@ -36,8 +37,7 @@ settings.register_profile(
 settings.load_profile("velocity")
 
 collect_ignore_glob = ["*/test_search*.py"] if "search" in EMBEDDED.lacks else []
-collect_ignore = [] if os.environ.get("VELOCITY_TEST_MONGODB") else ["mongodb"]
-collect_ignore += [] if os.environ.get("VELOCITY_TEST_UPSTREAM") else ["upstream"]
+collect_ignore = [name for name, switch in OPTIONAL_FOLDERS.items() if not os.environ.get(switch)]
 
 # A wheel lacks the test-only extensions, so tests that need them are not collected against an
 # installed wheel. In a source tree they must be built, and their absence is an error.
@@ -61,7 +61,7 @@ def pytest_ignore_collect(collection_path):
 MEMORY_ROOT, MIN_FREE_BYTES = "/dev/shm", 2 << 30
 
 
-CRASH_STATES, CRASH_SEED = 480, "1"
+CRASH_STATES, CRASH_SEED = 480, str(SEED)
 
 
 def pytest_addoption(parser):
@@ -94,6 +94,10 @@ def import_numpy_unwatched():
         process.__lsan_enable()
 
 
+def pytest_collectstart():
+    gc.freeze()  # as below, while the tests are still being collected
+
+
 def pytest_collection_finish():
     gc.freeze()  # otherwise every full collection scans the objects of all tests
 
@@ -107,7 +111,10 @@ def import_deferred_modules():
             pkgutil.resolve_name(module.name)
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config):
+    if SEED != DEFAULT_SEED:
+        config.option.hypothesis_seed = SEED
     import_numpy_unwatched()
     import_deferred_modules()
     root = os.environ.get("VELOCITY_TEST_ROOT")
@@ -129,7 +136,7 @@ def backend(request):
     return (
         backend_named(request.param)
         if hasattr(request, "param")
-        else chosen_backend(request.config)
+        else chosen_backend(request.node, request.config.option)
     )
 
 
@@ -153,6 +160,12 @@ def tmp_path(tmp_path, request):
     with tempfile.TemporaryDirectory(prefix="velocity-", dir="/tmp") as directory:
         os.chmod(directory, 0o755)
         yield Path(directory).resolve()
+
+
+@pytest.fixture
+def seed(request):
+    """With `parametrize("seed", ..., indirect=True)`, the values vary with VELOCITY_TEST_SEED."""
+    return request.param + SEED - DEFAULT_SEED
 
 
 @pytest.fixture(params=MODES)

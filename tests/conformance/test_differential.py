@@ -10,6 +10,7 @@ import pytest
 import velocity
 from support.backends import BACKENDS, EMBEDDED
 from support.models.random_calls import GENERATORS, NOT_COMPARED, comparable, prepare, random_calls
+from support.seeds import SEED
 from velocity.py.api.methods import METHODS, Access
 
 ROUNDS = 15
@@ -50,7 +51,7 @@ def test_a_short_run_agrees_with_the_embedded_engine(scratch):
 
 @pytest.mark.slow
 def test_a_long_run_agrees_with_the_embedded_engine(scratch):
-    compare(scratch, 1, 4 * ROUNDS)
+    compare(scratch, SEED, 4 * ROUNDS)
 
 
 def test_each_method_has_a_generator_or_a_reason_to_be_left_out():

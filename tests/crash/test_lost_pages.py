@@ -96,12 +96,11 @@ def mounted(tmp_path, kind):
     with image.open("wb") as file:
         file.truncate(320 << 20)
     make = shutil.which(f"mkfs.{kind}", path=f"{os.environ['PATH']}:/usr/sbin:/sbin")
-    done = (
-        make
-        and not subprocess.run(
-            [make, "-q", "-f", image], capture_output=True, timeout=DEADLINE
-        ).returncode
-    )
+    if make is None:
+        pytest.skip(f"needs mkfs.{kind}")
+    done = not subprocess.run(
+        [make, "-q", "-f", image], capture_output=True, timeout=DEADLINE
+    ).returncode
     if (
         not done
         or subprocess.run(
@@ -116,11 +115,12 @@ def mounted(tmp_path, kind):
         subprocess.run(["umount", place], check=True, timeout=DEADLINE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["btrfs", "xfs"])
 def test_full_copy_on_write_file_system(tmp_path, durable_mode, kind):
     with mounted(tmp_path, kind) as place:
         if place is None:
-            pytest.skip(f"needs root, loop devices and mkfs.{kind}")
+            pytest.skip(f"cannot mount {kind} on this machine")
         command = [sys.executable, "-c", textwrap.dedent(FILL), str(place), durable_mode]
         done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
         assert done.returncode == 0, done.stderr[-2000:]

@@ -47,7 +47,7 @@ def test_intact_database_is_recovered_completely(damaged, tmp_path):
     assert contents(tmp_path / "new") == contents(damaged)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(12), indirect=True)
 def test_uncorrupted_documents_are_recovered(damaged, tmp_path, seed):
     """Corrupting three bytes anywhere loses few documents, and the report names the file."""
     wanted, chance = contents(damaged), random.Random(seed)

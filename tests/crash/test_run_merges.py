@@ -94,7 +94,7 @@ def test_large_tree_runs_are_merged_lazily(persistent):
         assert len(listed(persistent.path, MAPS)) < 4
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(4), indirect=True)
 def test_merge_that_copies_leaves_preserves_keys_and_counts(persistent, seed):
     """Keys arrive in long sequences. Some are deleted, and some fall between existing keys."""
     chance, expected = random.Random(seed), {}

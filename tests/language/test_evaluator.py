@@ -106,7 +106,7 @@ def test_pipelines_are_the_same_as_in_python(noise, seen):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2, 8))
+@pytest.mark.parametrize("seed", range(2, 8), indirect=True)
 def test_more_pipelines_are_the_same_as_in_python(seed, seen):
     check_in_order(seed, [0.01, 0.05, 0.2][seed % 3], seen, 500)
 
@@ -125,7 +125,9 @@ def unordered(groups):
 
 
 @pytest.mark.parametrize("noise", [0, 0.02])
-@pytest.mark.parametrize("seed", [1, *(pytest.param(n, marks=pytest.mark.slow) for n in (2, 3))])
+@pytest.mark.parametrize(
+    "seed", [1, *(pytest.param(n, marks=pytest.mark.slow) for n in (2, 3))], indirect=True
+)
 def test_scans_and_cached_columns_are_the_same_as_python(db, seed, noise, seen):
     make = RandomPipelines(seed, noise, STRINGS[:-2])  # long values are not cached
     collection = filled(db, make, 130)

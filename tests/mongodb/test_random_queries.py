@@ -10,13 +10,13 @@ import pytest
 
 import velocity
 from support.random_queries import RandomQueries
+from support.seeds import SEED
 from velocity import QueryError, SchemaError
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.mongodb import groups
 from velocity.py.mongodb.filters import translate_filter
 from velocity.py.values.ordering import order_key
 
-SEED = int(os.environ.get("VELOCITY_TEST_SEED", "1"))
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "200"))
 INDEXES = ["a", "b", "a.b", "a.a", "_v", "~", "tags", "text", ["number", "-time"]]
 

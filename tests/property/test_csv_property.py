@@ -68,7 +68,7 @@ def export(folder, documents, name, *options):
     return (folder / name).read_bytes(), warnings
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(40), indirect=True)
 def test_an_export_imports_unchanged_or_names_the_field(seed, tmp_path):
     rng = random.Random(seed)
     documents, id_field = documents_of(rng), rng.choice(["_id", "key"])
@@ -180,7 +180,7 @@ def noise_of(rng):
     return bytes(content)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(4), indirect=True)
 def test_no_input_crashes(seed, tmp_path):
     rng = random.Random(seed)
     for _ in range(15):

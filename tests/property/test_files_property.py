@@ -146,7 +146,7 @@ def copied(documents, directory, capsys, format, *options):
     return there(directory / "to")
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(4), indirect=True)
 @pytest.mark.parametrize("format", ["json", "msgpack"])
 def test_native_export_round_trips(format, seed, tmp_path, capsys):
     documents = trees(random.Random(seed))
@@ -154,7 +154,7 @@ def test_native_export_round_trips(format, seed, tmp_path, capsys):
     assert as_read(format, found) == as_read(format, documents)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(4), indirect=True)
 @pytest.mark.parametrize("format", NESTED)
 def test_nested_formats_round_trip_with_an_id_field(format, seed, tmp_path, capsys):
     documents = trees(random.Random(seed))
@@ -164,7 +164,7 @@ def test_nested_formats_round_trip_with_an_id_field(format, seed, tmp_path, caps
     }
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(6), indirect=True)
 @pytest.mark.parametrize("format", TABLES)
 def test_tabular_formats_round_trip(format, seed, tmp_path, capsys):
     documents = table(random.Random(seed))

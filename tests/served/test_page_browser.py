@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import os
 from datetime import datetime, timezone
 from urllib.parse import quote, urlencode
 
@@ -19,9 +18,7 @@ from support.waiting import DEADLINE, eventually
 from velocity import Grant
 from velocity.py.cli.web import queries, sampler
 
-pytestmark = pytest.mark.skipif(
-    CHROMIUM is None and not os.environ.get("VELOCITY_REQUIRE_CHROMIUM"), reason="needs Chromium"
-)
+pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 
 HOSTILE = '<img src=x onerror="caught()">'
 ODD_NAME = "<b>a/b?c=%d#&"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from argparse import Namespace
 from collections import defaultdict
 from hashlib import sha256
 from itertools import product
@@ -21,6 +22,8 @@ from support.backends import EMBEDDED, MODES, NAMES, NEEDS, Backend, backend_nam
 ABOVE_THE_CORE = re.compile(
     r"tests/(cli|colonyos|docs|examples|integrations|language|simulation|unit/(?!core/)\w+)/"
 )
+# Folders that are collected only if their environment variable is set.
+OPTIONAL_FOLDERS = {"mongodb": "VELOCITY_TEST_MONGODB", "upstream": "VELOCITY_TEST_UPSTREAM"}
 CONFORMANCE = Path(__file__).parents[1] / "conformance"
 COLONYOS = CONFORMANCE.with_name("colonyos")
 IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
@@ -41,7 +44,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--backend",
         metavar="NAME|URL",
         help=f"run the tests on this backend: {', '.join(NAMES)} (default: embedded), or a URL "
-        "in which {path} and {name} are unique to each test",
+        "in which {path} and {name} are unique to each test. With several names, separated by commas, "
+        "each test runs on one of them that meets its needs",
+    )
+    parser.addoption(
+        "--fallback-backend",
+        metavar="NAME",
+        help="the backend for tests whose needs no --backend meets",
     )
     parser.addoption(
         "--part",
@@ -114,8 +123,26 @@ def runs_on(item: pytest.Item, backend: Backend) -> bool:
     return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
 
 
-def chosen_backend(config: pytest.Config) -> Backend:
-    return backend_named(config.option.backend or "embedded")
+def can_run(item: pytest.Item, backend: Backend) -> bool:
+    return runs_on(item, backend) and backend.lacks.isdisjoint(needs_of(item))
+
+
+def chosen_backend(item: pytest.Item, options: Namespace) -> Backend:
+    """The backend of this test. Among several that can run it, a hash of its id decides."""
+    names = options.backend or "embedded"
+    backends = [backend_named(name) for name in ([names] if "://" in names else names.split(","))]
+    if able := [backend for backend in backends if can_run(item, backend)]:
+        # The prefix makes the choice independent of --part.
+        return able[part_of(f"backend {item.nodeid}", len(able)) - 1]
+    return backend_named(options.fallback_backend) if options.fallback_backend else backends[0]
+
+
+def select(items: list[pytest.Item], options: Namespace) -> set[pytest.Item]:
+    if options.backend not in (None, EMBEDDED.name):
+        items = [item for item in items if runs_on(item, chosen_backend(item, options))]
+    kept = items if options.modes == "all" else sample(items, options.modes)
+    number, count = options.part
+    return {item for item in kept if part_of(item.nodeid, count) == number}
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -124,15 +151,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             raise pytest.UsageError(
                 f"{item.nodeid} needs {unknown}, expected one of {sorted(NEEDS)}"
             )
-    kept, backend = items, chosen_backend(config)
-    if backend is not EMBEDDED:
-        kept = [item for item in items if runs_on(item, backend)]
-    if backend.has_engine and "same_process" in backend.lacks:
-        for item in kept:  # a connection may be dropped with the error that ended a call
+    kept = select(items, config.option)
+    for item in kept if config.option.backend else ():
+        backend = chosen_backend(item, config.option)
+        if backend.has_engine and "same_process" in backend.lacks:
+            # A connection may be dropped with the error that ended a call.
             item.add_marker(IGNORE_DROPPED_SOCKETS)
-    kept = set(kept) if config.option.modes == "all" else sample(kept, config.option.modes)
-    number, count = config.option.part
-    kept = {item for item in kept if part_of(item.nodeid, count) == number}
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
 

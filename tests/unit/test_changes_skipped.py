@@ -10,7 +10,7 @@ import velocity
 from velocity._core.engine import ChangeReader
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(4), indirect=True)
 def test_skipped_batches_are_omitted(tmp_path, small_segments, seed):
     """Batches are both shorter and longer than one read, and span many segments."""
     chance, skipped, expected, seen = random.Random(seed), set(), [], []

@@ -22,13 +22,13 @@ from support.colonyos.failover_load import Load, check, workflow
 from support.colonyos.programs import Server, add_colony, environment
 from support.colonyos.sites import COLONY, spec
 from support.colonyos.waits import LONG, Socket
+from support.seeds import SEED
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.colonyos import RUNNING, SUCCESS, UNREGISTERED, WAITING
 from velocity.py.colonyos.server.workers import THREADS
 
 pytestmark = pytest.mark.slow
 
-SEED = int(os.environ.get("VELOCITY_TEST_SEED", "1"))
 SECONDS = float(os.environ.get("VELOCITY_TEST_SECONDS", "0"))
 HERE = {"colonyname": COLONY}
 

@@ -49,7 +49,7 @@ def _needs_renames(backend, scratch):
             try:
                 db.rename_collection("probe", "renamed")
             except ConfigError as error:
-                pytest.skip(str(error))
+                pytest.skip(f"the backend does not support renames: {error}")
             db.drop_collection("renamed")
 
 

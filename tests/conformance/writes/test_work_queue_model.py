@@ -131,7 +131,7 @@ class Run:
         assert counted(self.queue, topic) == Counter(states)
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, 2], indirect=True)
 def test_random_calls_agree_with_the_model(store, seed):
     run = Run(store, seed)
     restart_at = run.random.randrange(STEPS // 4, STEPS)

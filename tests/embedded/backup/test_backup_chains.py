@@ -146,7 +146,7 @@ class History:
         assert state(self.db) == self.visible(self.model)
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(8), indirect=True)
 def test_every_chain_restores_to_the_state_at_its_time(tmp_path, seed):
     engine.segment_size_set(1 << 16)
     history = History(tmp_path, seed)

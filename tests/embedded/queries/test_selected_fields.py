@@ -64,7 +64,7 @@ def described(document, fields):
     return document.id, document.version, document._times, repr(fields)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(3), indirect=True)
 def test_projections_agree_with_python(seed, in_core):
     rng = random.Random(seed)
     with velocity.open() as db:

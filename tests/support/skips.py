@@ -1,0 +1,64 @@
+"""A pytest plugin that turns unexpected skips into failures if VELOCITY_TEST_STRICT is set.
+
+A missing package or program is never expected: the stage that selects a test installs its needs.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Generator
+from typing import TypeVar
+
+import pytest
+
+Report = TypeVar("Report", pytest.CollectReport, pytest.TestReport)
+
+EXPECTED = (
+    # The case does not apply to this backend, and runs on another.
+    r"^\S+ (lacks|has no storage mode) ",
+    r"cannot open a second client of this backend",
+    r"does not support renames",
+    r"its own data directory",
+    # It does not apply to this interpreter.
+    r"requires Python 3\.",
+    r"the layout is not used",
+    r"^without its hooks, ",
+    # It requires privileges or network access, which no stage can install.
+    r"^needs root,? to switch users",
+    r"^cannot (create namespaces|mount .*) on this machine",
+    r"it cannot be cloned",
+)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--expect-skip",
+        action="append",
+        default=[],
+        metavar="REGEX",
+        help="with VELOCITY_TEST_STRICT, also accept skips whose reason matches",
+    )
+
+
+def checked(report: Report, config: pytest.Config) -> Report:
+    if (
+        os.environ.get("VELOCITY_TEST_STRICT")
+        and report.skipped
+        and not hasattr(report, "wasxfail")
+    ):
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+        if not any(re.search(each, reason) for each in (*EXPECTED, *config.option.expect_skip)):
+            report.outcome = "failed"
+            report.longrepr = f"Unexpected skip: {reason} (see tests/support/skips.py)"
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Report, Report]:
+    return checked((yield), item.config)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Report, Report]:
+    return checked((yield), collector.config)
