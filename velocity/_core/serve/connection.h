@@ -115,9 +115,8 @@ VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t
         if (queue_request_writes(&call) && checked & CHECK_WRITES) return VEL_MISMATCH;
         return handle_queue(s->handler, &call, mode, out, result, error);
     }
-    int flags = (mode == MODE_BLOCKING ? 0 : QUERY_NONBLOCK) |
-                (checked & CHECK_WRITES ? QUERY_READ_ONLY : 0);
-    return handle_query(s->statements, m->payload, m->size, flags, out, result, timing);
+    return handle_query(s->statements, m->payload, m->size, mode, checked & CHECK_WRITES, out,
+                        result, timing);
 }
 
 /* Begin a connection. c->fd is the socket that was accepted. */

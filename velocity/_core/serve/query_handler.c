@@ -232,8 +232,9 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
     return status;
 }
 
-vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, int flags,
-                        vel_buffer *out, handler_result *result, query_timing *timing) {
+vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, call_mode mode,
+                        bool read_only, vel_buffer *out, handler_result *result,
+                        query_timing *timing) {
     /* find_one_and_delete has no statistics of its own: it counts as a find and a batch. */
     static const uint8_t kinds[QUERY_VERBS] = {
         [QUERY_FIND] = CALL_FIND, [QUERY_FIND_ONE] = CALL_FIND, [QUERY_COUNT] = CALL_COUNT,
@@ -243,14 +244,13 @@ vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, 
     size_t before = out->size;
     result->seq = 0;
     result->applied = false;
-    if (!query_call_read(payload, size, &x.call) ||
-        (flags & QUERY_READ_ONLY && query_call_writes(&x.call)))
+    if (!query_call_read(payload, size, &x.call) || (read_only && query_call_writes(&x.call)))
         return VEL_MISMATCH;
     vel_statement *statement = statements_enter(t, x.call.key, x.call.key_size);
     if (!statement) return VEL_MISMATCH;
     vel_calls *calls = atomic_get_acquire(&t->engine->calls);
     x.table = t;
-    x.mode = flags & QUERY_NONBLOCK ? MODE_NONBLOCK : MODE_BLOCKING;
+    x.mode = mode;
     x.locked = false;
     x.timeout = isfinite(x.call.timeout) ? x.call.timeout : t->timeout;
     x.start = calls || isfinite(x.timeout) ? clock_monotonic_ns() : 0;
