@@ -30,24 +30,13 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     return status;
 }
 
-static vel_status validate_and_unlock(vel_engine *e, vel_collection *c, const uint8_t *body,
-                                      size_t size, int mode, vel_buffer *out, vel_error *error) {
+vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
+                          int fit, call_mode mode, vel_buffer *out, vel_error *error) {
+    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return VEL_BUSY;
     const vel_schema *schema = c->rules ? c->rules->schema : NULL;
-    vel_status status = schema ? schema_fit(schema, body, size, mode, out, error) : VEL_OK;
+    vel_status status = schema ? schema_fit(schema, body, size, fit, out, error) : VEL_OK;
     pthread_mutex_unlock(&e->commit_lock);
     return status;
-}
-
-vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
-                          int mode, vel_buffer *out, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
-    return validate_and_unlock(e, c, body, size, mode, out, error);
-}
-
-vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
-                              int mode, vel_buffer *out, vel_error *error) {
-    if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
-    return validate_and_unlock(e, c, body, size, mode, out, error);
 }
 
 static void add_suspect(vel_rules *r, const uint8_t *id, size_t size) {

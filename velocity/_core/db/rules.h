@@ -26,12 +26,10 @@ void rules_free(vel_rules *r);
  * The collection takes ownership, even on failure. Takes commit_lock. Returns VEL_OK or
  * VEL_E_NOMEM. */
 vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema);
-/* Validate a body against the current schema, as schema_fit does. Takes commit_lock. */
+/* Validate a body against the current schema, as schema_fit does in the mode `fit`. Takes
+ * commit_lock, or returns VEL_BUSY if it is held and the call may not wait. */
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
-                          int mode, vel_buffer *out, vel_error *error);
-/* Like rules_validate, but returns VEL_BUSY instead of waiting. Takes commit_lock. */
-vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
-                              int mode, vel_buffer *out, vel_error *error);
+                          int fit, call_mode mode, vel_buffer *out, vel_error *error);
 /* Validate a complete document against `next` before it is written (evolve.h). Requires
  * commit_lock. Returns VEL_OK or VEL_E_SCHEMA. */
 vel_status rules_check_next(vel_rules *r, const uint8_t *id, size_t id_size, const uint8_t *body,

@@ -90,11 +90,11 @@ static void put_unmet(vel_buffer *out, const vel_outcome *outcome) {
 
 static vel_status validate(request_state *q, vel_write *w) {
     vel_buffer converted = {0};
-    int mode = w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
+    int fit = w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
     vel_status status = convert_body(q, w);
     if (status) return status;
-    status = (q->mode == MODE_BLOCKING ? rules_validate : rules_try_validate)(
-        q->a->engine, q->collection, q->bodies.data, q->bodies.size, mode, &converted, q->error);
+    status = rules_validate(q->a->engine, q->collection, q->bodies.data, q->bodies.size, fit,
+                            q->mode, &converted, q->error);
     if (status == VEL_BUSY) return status;
     const vel_buffer *stored = status == VEL_MISMATCH ? &converted : &q->bodies;
     bool valid = status >= 0 &&

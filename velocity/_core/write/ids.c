@@ -260,8 +260,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
     vel_status status = VEL_BUSY;
     *count = 0;
     while (status == VEL_BUSY) {
-        if (!attached) pthread_mutex_lock(&e->commit_lock);
-        else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
+        if (mutex_acquire(&e->commit_lock, attached)) return VEL_BUSY;
         status = engine_readable(e, c);
         if (!status && ids_buffered_only(c) && e->keyspaces.read && !e->keyspaces.lost)
             status = ids_open(e, c);

@@ -119,8 +119,8 @@ def validated_fields(CollectionBase collection not None, id, fields, bint fill):
         collection._begin(&w, id, WRITE_CHECK, REQUIRE_NONE)
         document_encode(collection, id, fields, &body)
         with nogil:
-            status = rules_validate(collection.e, collection.c, body.data, body.size, mode, &stored,
-                                    &error)
+            status = rules_validate(collection.e, collection.c, body.data, body.size, mode,
+                                    MODE_BLOCKING, &stored, &error)
         if status == VEL_E_SCHEMA:
             raise_invalid_document(&w, &error)
         if status < 0:

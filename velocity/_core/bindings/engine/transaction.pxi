@@ -7,10 +7,6 @@
 # Creating the dicts of Transaction costs as much as a write. So the reads and writes are kept as a
 # list of steps, until there are many or an inherited method uses the dicts.
 
-cdef extern from "db/rules.h" nogil:
-    vel_status rules_try_validate(vel_engine *e, vel_collection *c, const uint8_t *body,
-                                  size_t size, int mode, vel_buffer *out, vel_error *error)
-
 cdef extern from "value/record.h" nogil:
     int64_t record_stamp(const uint8_t *r)
 
@@ -70,10 +66,11 @@ cdef vel_status draft_validate(CollectionBase c, const vel_buffer *draft, int mo
     cdef const uint8_t *body = draft.data + DRAFT_BODY_AT
     cdef size_t size = draft.size - DRAFT_BODY_AT
     error.path[0] = error.what[0] = 0
-    cdef vel_status status = rules_try_validate(c.e, c.c, body, size, mode, converted, &error)
+    cdef vel_status status = rules_validate(c.e, c.c, body, size, mode, MODE_ATTACHED, converted,
+                                            &error)
     if status == VEL_BUSY:
         with nogil:
-            status = rules_validate(c.e, c.c, body, size, mode, converted, &error)
+            status = rules_validate(c.e, c.c, body, size, mode, MODE_BLOCKING, converted, &error)
             gil_request()
         gil_acquired()
     return status
