@@ -31,3 +31,23 @@ def test_each_call_as_the_first_after_a_restart(durable_mode, compacted, tmp_pat
             with velocity.connect(address.read_text(), timeout=DEADLINE) as remote:
                 prepare(remote)
                 assert call(remote), name
+
+
+@pytest.mark.parametrize("served", [False, True], ids=["embedded", "served"])
+@pytest.mark.parametrize("cached", [3, 40])
+def test_a_get_many_that_needs_the_disk_counts_each_document_once(tmp_path, served, cached):
+    ids = [f"d{n}" for n in range(cached + 1)]
+    with velocity.open(tmp_path / "counted", storage_mode="persistent") as db:
+        db.create_collection("c").put_many((id, {"text": "x" * 200}) for id in ids)
+    with (
+        velocity.open(tmp_path / "counted", storage_mode="persistent") as db,
+        velocity.serve(db, "127.0.0.1:0") as server,
+        velocity.connect(*server.addresses, timeout=DEADLINE) as client,
+    ):
+        c = (client if served else db)["c"]
+        c.get_many(ids[:-1])
+        before = db.stats()
+        assert all(c.get_many(ids))
+        after = db.stats()
+    misses = after.cache_misses - before.cache_misses
+    assert misses and after.cache_hits - before.cache_hits + misses == len(ids)

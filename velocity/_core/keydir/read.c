@@ -257,7 +257,7 @@ static vel_status copy_resident(vel_engine *e, vel_key *key, const uint8_t *bloc
 /* Read one group of keys, adding the number completed to *done. Returns VEL_BUSY if the next key
  * may be on disk. Requires: pinned. */
 static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                             vel_buffer *arena, size_t *done) {
+                             vel_buffer *arena, read_counts *counts, size_t *done) {
     for (size_t i = 0; i < count; i++) {
         keys[i].hash = engine_hash(e, keys[i].id, keys[i].id_size);
         table_prefetch(&c->table, keys[i].hash);
@@ -279,15 +279,14 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
         }
         *done += !status;
     }
-    if (e->options.bounded) {
-        counter_add(&e->cache_hits, hits);
-        counter_add(&e->cache_misses, misses);
-    }
+    counts->hits += hits;
+    counts->misses += misses;
     return status;
 }
 
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, vel_buffer *arena, vel_error *error) {
+                            call_mode mode, vel_buffer *arena, read_counts *counts,
+                            vel_error *error) {
     bool attached = mode == MODE_ATTACHED;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count && !status;) {
@@ -295,7 +294,7 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
         epoch_slot *slot = attached ? epoch_slot_attached() : epoch_pin_take();
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
-        if (!status) status = read_group(e, c, keys + i, n, arena, &i);
+        if (!status) status = read_group(e, c, keys + i, n, arena, counts, &i);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
         if (status == VEL_BUSY && mode == MODE_BLOCKING)

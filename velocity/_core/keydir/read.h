@@ -32,9 +32,20 @@ typedef struct {
     uint64_t hash;             /* out */
     size_t at;                 /* out: offset + 1 in the arena, 0: absent */
 } vel_key;
-/* Copy many records into *arena, 8-byte aligned. */
+/* Lookups in memory that are not in the cache statistics yet. */
+typedef struct {
+    uint64_t hits, misses;
+} read_counts;
+/* Add them once a call is complete: after VEL_BUSY, it repeats its lookups. */
+VEL_INLINE void engine_count_reads(vel_engine *e, const read_counts *counts) {
+    if (!e->options.bounded) return;
+    counter_add(&e->cache_hits, counts->hits);
+    counter_add(&e->cache_misses, counts->misses);
+}
+/* Copy many records into *arena, 8-byte aligned, and add to *counts. */
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, vel_buffer *arena, vel_error *error);
+                            call_mode mode, vel_buffer *arena, read_counts *counts,
+                            vel_error *error);
 
 /* Read and verify the operation that a block's header points to, and append it to *out. *at
  * receives the offset of its record in *out. Requires: pinned, or commit_lock. */

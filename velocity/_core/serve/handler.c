@@ -140,18 +140,20 @@ static vel_status read_ids(request_state *q, vel_key *keys) {
 static vel_status append_documents(request_state *q, vel_key *keys) {
     uint32_t count = q->request.count;
     size_t offsets = q->out->size;
+    read_counts counts = {0};
     vel_status status = buffer_reserve(q->out, 4 * (size_t)count);
     if (status) return status;
     q->out->size += 4 * (size_t)count;
     for (uint32_t i = 0; i < count && !status; i += READ_GROUP) {
         uint32_t group = count - i < READ_GROUP ? count - i : READ_GROUP;
         status = engine_read_many(q->a->engine, q->collection, keys + i, group, q->mode, q->out,
-                                  q->error);
+                                  &counts, q->error);
         if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                               "the requested documents exceed 1 GiB. Request fewer at a time");
     }
     if (status) return status;
+    engine_count_reads(q->a->engine, &counts);
     for (uint32_t i = 0; i < count; i++)
         store_u32(q->out->data + offsets + 4 * (size_t)i,
                   keys[i].at ? (uint32_t)(keys[i].at - 1 - offsets) : 0);

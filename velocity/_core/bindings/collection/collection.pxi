@@ -41,17 +41,20 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
+    cdef read_counts counts = read_counts(0, 0)
     cdef size_t i
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size = 0
         status = engine_read_many(e, c, keys + i, min(count - i, <size_t>READ_TOGETHER), mode,
-                                  &arena, error)
+                                  &arena, &counts, error)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status:
             status = buffer_copy(&blocks[i // READ_TOGETHER], arena.data, arena.size)
         if status:
             break
+    if not status:
+        engine_count_reads(e, &counts)
     buffer_free(&arena)
     return status
 
