@@ -249,3 +249,12 @@ def test_concurrent_edits_lose_nothing(store, general):
         list(pool.map(work, range(4), timeout=DEADLINE))
     assert c["d"] == {"a": {"n": 400}, "by": {f"w{n}": list(range(100)) for n in range(4)}}
     assert not general
+
+
+def test_an_increment_beyond_the_range_of_a_float_reports_its_field():
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put("d", {"f": 0.5})
+        with pytest.raises(velocity.QueryError, match=r"\$inc 'f': .* out of range") as caught:
+            c.update_where({}, {"$inc": {"f": 10**400}})
+        assert isinstance(caught.value, OverflowError) and c["d"] == {"f": 0.5}
