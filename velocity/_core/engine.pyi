@@ -732,9 +732,11 @@ def clock_shift(seconds: int) -> None:
 def fault_clear() -> None:
     """For tests: remove the injected faults."""
 
-def file_watch(watcher: Callable[[str, str, str | None, bool, int], object] | None) -> None:
+def file_watch(
+    watcher: Callable[[str, str, str | None, bool, int], object] | None, point: str | None = None, /
+) -> None:
     """For tests: call watcher(point, path, to, done, sys_errno) before and after each file
-    operation.
+    operation, or only at `point`, which may be a pause point.
 
     It runs on the calling thread, which may hold engine locks. None removes it.
     """

@@ -29,6 +29,7 @@
 #include "db/catalog.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
+#include "log/faults.h"
 #include "log/manifest.h"
 #include "replay/entries.h"
 
@@ -303,6 +304,8 @@ static vel_status compact_pass(compaction *k) {
     compaction_pick(&k->picker);
     pthread_mutex_unlock(&e->commit_lock);
     status = log_seal(&e->log, &e->commit_lock, false, k->error);
+    int fault = status ? 0 : pause_point(PAUSE_COMPACTION, e->directory->path);
+    if (fault) status = file_fail(k->error, fault, e->directory->path, "compact the log");
     if (!status) status = obsolete_remove_dead(&k->picker, &k->reclaimed, k->error);
     for (uint32_t position = 0; !status;) {
         pthread_mutex_lock(&e->commit_lock);

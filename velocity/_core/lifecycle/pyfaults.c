@@ -13,16 +13,26 @@ static const char *const POINTS[FAULT_POINTS] = {
     [FAULT_OPEN] = "open", [FAULT_READ] = "read", [FAULT_WRITE] = "write", [FAULT_SYNC] = "sync",
     [FAULT_ALLOCATE] = "allocate", [FAULT_TRUNCATE] = "truncate", [FAULT_RENAME] = "rename",
     [FAULT_REMOVE] = "remove", [FAULT_SYNC_DIRECTORY] = "sync_directory", [FAULT_MAP] = "map",
+    [PAUSE_COMMIT] = "commit", [PAUSE_COMPACTION] = "compaction",
 };
+#define FILE_POINTS ((1u << PAUSE_COMMIT) - 1)
+
+/* Returns FAULT_POINTS for an unknown name. */
+static int point_named(const char *name) {
+    int point = 0;
+    while (point < FAULT_POINTS && strcmp(POINTS[point], name) != 0) point++;
+    return point;
+}
 
 /* Never held across Python code. */
 static pthread_mutex_t watcher_lock = PTHREAD_MUTEX_INITIALIZER;
 static PyObject *watcher;                                        /* owned; NULL: none */
+static uint32_t watched;                                         /* one bit per point */
 
 static void call_watcher(const file_event *event) {
     PyGILState_STATE state = PyGILState_Ensure();
     pthread_mutex_lock(&watcher_lock);
-    PyObject *callable = Py_XNewRef(watcher);
+    PyObject *callable = watched & 1u << event->point ? Py_XNewRef(watcher) : NULL;
     pthread_mutex_unlock(&watcher_lock);
     /* The file operation may occur while an exception is being raised. */
     PyObject *type, *value, *traceback;
@@ -40,11 +50,17 @@ static void call_watcher(const file_event *event) {
     PyGILState_Release(state);
 }
 
-static PyObject *watch(PyObject *module, PyObject *callable) {
+static PyObject *watch(PyObject *module, PyObject *args) {
+    PyObject *callable;
+    const char *name = NULL;
+    if (!PyArg_ParseTuple(args, "O|z", &callable, &name)) return NULL;
+    if (name && point_named(name) == FAULT_POINTS)
+        return PyErr_Format(PyExc_ValueError, "invalid point: %s", name);
     PyObject *with = callable == Py_None ? NULL : Py_NewRef(callable);
     pthread_mutex_lock(&watcher_lock);
     PyObject *before = watcher;
     watcher = with;
+    watched = name ? 1u << point_named(name) : FILE_POINTS;
     pthread_mutex_unlock(&watcher_lock);
     file_watch(with ? call_watcher : NULL);
     Py_XDECREF(before);
@@ -55,13 +71,12 @@ static PyObject *set_fault(PyObject *module, PyObject *args, PyObject *keywords)
     static char *names[] = {"point", "after", "sys_errno", "once", "short", NULL};
     const char *name;
     long long after;
-    int sys_errno, once = 0, is_short = 0, point = 0;
+    int sys_errno, once = 0, is_short = 0;
     if (!PyArg_ParseTupleAndKeywords(args, keywords, "sLi|pp", names, &name, &after, &sys_errno,
                                      &once, &is_short))
         return NULL;
-    while (point < FAULT_POINTS && strcmp(POINTS[point], name) != 0) point++;
     int flags = (once ? FAULT_ONCE : 0) | (is_short ? FAULT_SHORT : 0);
-    if (fault_set(point, after, sys_errno, flags) != VEL_OK)
+    if (fault_set(point_named(name), after, sys_errno, flags) != VEL_OK)
         return PyErr_Format(PyExc_ValueError, "invalid fault: %s", name);
     Py_RETURN_NONE;
 }
@@ -115,9 +130,10 @@ static PyMethodDef METHODS[] = {
      "Inject a failure into a system call (log/faults.h lists the points)."},
     {"fault_clear", clear_faults, METH_NOARGS,
      "fault_clear($module)\n--\n\nRemove all injected faults."},
-    {"file_watch", watch, METH_O,
-     "file_watch($module, watcher)\n--\n\n"
-     "Call watcher(point, path, to, done, sys_errno) before and after each file operation."},
+    {"file_watch", watch, METH_VARARGS,
+     "file_watch($module, watcher, point=None, /)\n--\n\n"
+     "Call watcher(point, path, to, done, sys_errno) before and after each file operation, or "
+     "only at `point`, which may be a pause point."},
     {"segment_size_set", set_segment_size, METH_O,
      "segment_size_set($module, size_min)\n--\n\n"
      "Set the minimum size of log segments. 0 restores the default."},

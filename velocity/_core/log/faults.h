@@ -9,6 +9,9 @@
  * that tests can model the disk's contents after a crash. When disabled, both features together
  * cost one relaxed load.
  *
+ * Pause points are named steps of the engine, which can fail and be observed like a call. Unlike the
+ * next call of some kind, a step is the same whichever thread performs it.
+ *
  * Thread-safe: the fault table and the observer are atomic.
  */
 #ifndef VEL_FAULTS_H
@@ -18,7 +21,10 @@
 
 typedef enum {
     FAULT_OPEN, FAULT_READ, FAULT_WRITE, FAULT_SYNC, FAULT_ALLOCATE, FAULT_TRUNCATE, FAULT_RENAME,
-    FAULT_REMOVE, FAULT_SYNC_DIRECTORY, FAULT_MAP, FAULT_POINTS
+    FAULT_REMOVE, FAULT_SYNC_DIRECTORY, FAULT_MAP,
+    PAUSE_COMMIT,      /* writes are in the log, and the sync that makes them durable is next */
+    PAUSE_COMPACTION,  /* a pass has sealed its inputs, and has not read them yet */
+    FAULT_POINTS
 } fault_point;
 enum { FAULT_ONCE = 1, FAULT_SHORT = 2 };
 
@@ -65,6 +71,12 @@ VEL_INLINE int call_end(file_call *c, int e) {
     c->event.sys_errno = e;
     c->watcher(&c->event);
     return e;
+}
+
+/* Pass a pause point. Returns the errno to inject, or 0. */
+VEL_INLINE int pause_point(fault_point point, const char *path) {
+    file_call c;
+    return call_begin(&c, point, path, NULL);
 }
 
 #endif

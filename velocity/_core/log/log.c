@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/report.h"
+#include "log/faults.h"
 #include "log/manifest.h"
 
 #define MAP_MIN 16u  /* minimum capacity of a segment map */
@@ -251,6 +252,11 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
     uint32_t count;
     bool created = false;
     vel_status status = unsealed_list(log, commit_lock, &list, &count, &seq, &tails, error);
+    if (!status && count && seq > atomic_get_relaxed(&log->durable_seq)) {
+        const char *path = list[count - 1]->path;
+        int fault = pause_point(PAUSE_COMMIT, path);
+        if (fault) status = file_fail(error, fault, path, "sync the file to disk");
+    }
     for (uint32_t i = 0; !status && i < count; i++) {
         vel_segment *s = list[i];
         if (s->synced >= tails[i]) continue;
