@@ -1152,6 +1152,8 @@ class Renewer:
         """Report whether the lease was still held, or None to retry soon."""
     def wait_running(self) -> None:
         """Wait until a thread is in `run`, where it needs the GIL no longer."""
+    def advance_clock(self, seconds: float) -> None:
+        """For tests: advance the clock on which its leases are renewed and expire."""
     def stop(self) -> None: ...
 
 @final

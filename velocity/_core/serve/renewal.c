@@ -80,6 +80,13 @@ void renewer_wait_running(vel_renewer *r) {
     pthread_mutex_unlock(&r->lock);
 }
 
+void renewer_advance(vel_renewer *r, int64_t ns) {
+    pthread_mutex_lock(&r->lock);
+    atomic_add_relaxed(&r->ahead, ns);
+    pthread_cond_signal(&r->wake);
+    pthread_mutex_unlock(&r->lock);
+}
+
 void renewer_stop(vel_renewer *r) {
     pthread_mutex_lock(&r->lock);
     r->stopped = true;
@@ -96,7 +103,7 @@ static bool take_next(vel_renewer *r) {
     r->running = true;
     pthread_cond_broadcast(&r->entered);
     while (!r->stopped && !r->current) {
-        int64_t now = clock_steady_ns();
+        int64_t now = renewer_now(r);
         if (r->wake_at <= now) r->wake_at = r->count ? r->heap[0]->renew_at : INT64_MAX;
         if (r->wake_at == INT64_MAX) {
             pthread_cond_wait(&r->wake, &r->lock);
@@ -126,7 +133,7 @@ void renewer_finish(vel_renewer *r, renewal_outcome outcome) {
         int64_t pause = lease->length / 10 < SECOND ? lease->length / 10 : SECOND;
         bool done = outcome == RENEWAL_DONE;
         if (done) atomic_set_relaxed(&lease->valid_until, r->copy.begun + lease->length);
-        lease->renew_at = done ? r->copy.begun + lease->length / 3 : clock_steady_ns() + pause;
+        lease->renew_at = done ? r->copy.begun + lease->length / 3 : renewer_now(r) + pause;
         sift(r, lease->position - 1, lease);
     }
     pthread_mutex_unlock(&r->lock);

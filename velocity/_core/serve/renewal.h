@@ -5,7 +5,7 @@
  * lease to its caller.
  *
  * Threads: any may call the other functions. They hold the lock only briefly. Times are in ns, on
- * clock_steady_ns.
+ * the renewer's clock: clock_steady_ns, unless a test has advanced it.
  */
 #ifndef VEL_RENEWAL_H
 #define VEL_RENEWAL_H
@@ -36,6 +36,7 @@ typedef struct {
     vel_lease *current;   /* the original of `copy`; NULL if it has been removed */
     lease_copy copy;
     int64_t wake_at;      /* when the thread examines the heap next */
+    int64_t ahead;        /* atomic: its clock minus clock_steady_ns */
     bool running, stopped;
 } vel_renewer;
 
@@ -56,6 +57,12 @@ typedef enum { RENEWAL_DONE, RENEWAL_LOST, RENEWAL_FAILED } renewal_outcome;
 void renewer_open(vel_renewer *r);
 /* Requires: it has no leases, and renewer_run has returned. */
 void renewer_close(vel_renewer *r);
+
+VEL_INLINE int64_t renewer_now(const vel_renewer *r) {
+    return clock_steady_ns() + atomic_get_relaxed(&r->ahead);
+}
+/* For tests: advance the renewer's clock. */
+void renewer_advance(vel_renewer *r, int64_t ns);
 
 /* Begin to renew a lease that was granted at or after `granted`. VEL_OK or VEL_E_NOMEM. */
 vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted);

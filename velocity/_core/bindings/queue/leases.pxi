@@ -14,6 +14,7 @@ cdef extern from "serve/renewal.h" nogil:
         int64_t token, length
     ctypedef struct vel_renewer:
         lease_copy copy
+        int64_t ahead
     ctypedef struct renewal_target:
         vel_engine *e
         vel_collection *c
@@ -28,6 +29,8 @@ cdef extern from "serve/renewal.h" nogil:
     int64_t time_get "atomic_get_relaxed"(int64_t *at)
     void renewer_open(vel_renewer *r)
     void renewer_close(vel_renewer *r)
+    int64_t renewer_now(const vel_renewer *r)
+    void renewer_advance(vel_renewer *r, int64_t ns)
     vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted)
     void renewer_remove(vel_renewer *r, vel_lease *lease)
     bint renewer_run(vel_renewer *r, renewal_target *target)
@@ -85,6 +88,10 @@ cdef class Renewer:
         with nogil:
             renewer_wait_running(&self.r)
 
+    def advance_clock(self, double seconds):
+        """For tests: advance the clock on which its leases are renewed and expire."""
+        renewer_advance(&self.r, <int64_t>(seconds * 1e9))
+
     def stop(self):
         if self.generation == fork_generation:
             renewer_stop(&self.r)
@@ -110,6 +117,8 @@ cdef class Lease:
         self.lease.id_size, self.lease.token, self.lease.length = <uint32_t>size, token, length
         self.lease.valid_until = begun + length
         if renewer is not None and renewer.generation == fork_generation:
+            begun += time_get(&renewer.r.ahead)
+            self.lease.valid_until = begun + length
             if renewer_add(&renewer.r, &self.lease, begun):
                 raise MemoryError
             self.renewer = renewer
@@ -128,4 +137,6 @@ cdef class Lease:
     @property
     def expired(self):
         """Whether a renewal was refused, or none has succeeded within the lease's length."""
-        return clock_steady_ns() >= time_get(&self.lease.valid_until)
+        cdef int64_t now = (clock_steady_ns() if self.renewer is None
+                            else renewer_now(&self.renewer.r))
+        return now >= time_get(&self.lease.valid_until)
