@@ -22,7 +22,7 @@ from velocity._core.errors import (
     NotFoundError,
     SchemaError,
 )
-from velocity.py.api.backend import Capabilities, Op
+from velocity.py.api.backend import Backend, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
@@ -300,11 +300,11 @@ class NodeBackend(EmbeddedBackend):
         first = next(rest, None)
         if first is None:
             return super().apply(())
-        part = first[1]._backend
+        part = _backend_of(first[1])
 
         def of_one_part() -> Iterator[Op]:
             for op in chain([first], rest):
-                if op[1]._backend is not part:
+                if _backend_of(op[1]) is not part:
                     raise _several_parts()
                 yield op
 
@@ -346,6 +346,12 @@ def _checked(config: Config) -> tuple[ClusterConfig, str]:
             f"{config.quorum_size}"
         )
     return cluster, os.path.abspath(config.data_dir)
+
+
+def _backend_of(collection: Collection) -> Backend:
+    """An inline handle's own backend only forwards to that of its ordinary handle."""
+    ordinary = getattr(collection, "_waiting", None)
+    return (collection if ordinary is None else ordinary)._backend
 
 
 def _several_parts() -> ConsistencyError:
