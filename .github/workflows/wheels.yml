@@ -68,12 +68,18 @@ jobs:
       - uses: actions/setup-python@v7
         with:
           python-version: "3.13"
-      - run: python -m pip install pip-audit
-      - name: Check the dependencies for known vulnerabilities
-        run: pip-audit .
+      - run: python -m pip install pip-audit uv
+      - name: Check the dependencies and extras for known vulnerabilities
+        run: |
+          uv pip compile -q pyproject.toml --extra test,search,libraries,mongodb -o requirements.txt
+          pip-audit --no-deps --disable-pip -r requirements.txt
+
+  tests:
+    if: startsWith(github.ref, 'refs/tags/v')
+    uses: ./.github/workflows/tests.yml
 
   publish:
-    needs: [wheels, audit]
+    needs: [wheels, audit, tests]
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-latest
     environment: pypi
@@ -82,6 +88,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v8
         with:
+          pattern: "{sdist,wheels-*}"
           path: dist
           merge-multiple: true
       - uses: pypa/gh-action-pypi-publish@release/v1
