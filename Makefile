@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan freethreaded fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -59,6 +59,10 @@ $(VENV)/.dev: $(VENV)/.test
 
 $(VENV)/.zig: $(VENV)/.base
 	@$(call quietly,$(PIP) install "ziglang>=0.14")
+	@touch $@
+
+$(VENV)/.uv $(VENV)/.gcovr: $(VENV)/.%: $(VENV)/.base
+	@$(call quietly,$(PIP) install $*)
 	@touch $@
 
 # The databases that `make bench` compares with. Unavailable ones are skipped.
@@ -128,8 +132,20 @@ crash: build $(VENV)/.test
 		--crash-states=100000 --crash-calls=all $(ARGS)
 
 # Runs the tests on a special build of the core, in a copy of the tree. See docs/internals/testing.md.
-debug asan freethreaded: $(VENV)/.test
+debug asan oldest newest freethreaded:
 	tools/test-build.sh $@ $(ARGS)
+
+# Reports which lines of the C sources the tests run, in build/coverage-report.
+coverage: $(VENV)/.gcovr
+	tools/test-build.sh $@ $(ARGS)
+	mkdir -p build/coverage-report
+	cd build/coverage && $(abspath $(VENV))/bin/gcovr -j $(JOBS) --filter velocity/_core/ \
+		--gcov-exclude-directory '.*/generated.*' --gcov-suspicious-hits-threshold 0 \
+		--gcov-ignore-parse-errors negative_hits.warn_once_per_file \
+		--txt - --html-details ../coverage-report/index.html build
+
+analyze: $(VENV)/.base
+	tools/analyze.sh $(ARGS)
 
 tsan: $(VENV)/.test
 	tools/stress-core.sh
@@ -169,9 +185,10 @@ $(OLD)/.built:
 
 # Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/replication.md.
 SCHEDULES ?= 100000
+SEED := 1
 simulate: build $(VENV)/.test
-	seq 1 500 $(SCHEDULES) | xargs -P $(JOBS) -I SEED \
-		$(PY) -m velocity simulate --seed SEED --schedules 500 $(ARGS)
+	seq -f %.0f $(SEED) 500 $$(($(SEED) + $(SCHEDULES) - 1)) | xargs -P $(JOBS) -I FIRST \
+		$(PY) -m velocity simulate --seed FIRST --schedules 500 $(ARGS)
 
 build/porcupine: $(wildcard tests/porcupine/*)
 	cd tests/porcupine && go build -o ../../$@ .

@@ -7,7 +7,8 @@
 # TARGET   name of a file in tests/fuzz, without .c (default: all except canary)
 #
 # Environment: CLANG (clang), PYTHON (.venv/bin/python, which `decode` embeds), JOBS (1, the number
-# of concurrent targets). The fuzzer must first find the deliberate bug in the canary target.
+# of concurrent targets), VELOCITY_TEST_SEED (random).
+# The fuzzer must first find the deliberate bug in the canary target.
 # The seed corpus, tests/fuzz/corpus, is unpacked into build/fuzz/kept. New inputs are saved in
 # build/fuzz/corpus, and failing inputs in build/fuzz/found. See docs/internals/testing.md.
 set -euo pipefail
@@ -85,7 +86,7 @@ run() {
     "$python" tests/fuzz/corpus_file.py unpack "$target" "$corpus"
     mkdir -p "$out/corpus/$target" "$out/found"
     bounded "$seconds" "$target" -max_len=2048 -timeout=20 -artifact_prefix="$out/found/$target-" \
-        "$out/corpus/$target" "$corpus"
+        -seed="${VELOCITY_TEST_SEED:-0}" "$out/corpus/$target" "$corpus"
 }
 
 mkdir -p "$out/core"

@@ -6,17 +6,20 @@
 # KIND          debug         assertions on every invariant
 #               asan          debug, with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 #               tsan          ThreadSanitizer
-#               freethreaded  CPython without the GIL, built by build-freethreaded.sh if necessary
+#               coverage      debug, with gcov's counters
+#               oldest        debug, on the oldest CPython with the lowest versions of dependencies
+#               newest        debug, on the newest CPython
+#               freethreaded  debug, on CPython without the GIL
 #
-# The copy is in build/KIND and is updated on each run. debug, asan and tsan use the main tree's
-# virtual environment. See docs/internals/testing.md.
+# The copy is in build/KIND and is updated on each run. The last three kinds have their own virtual
+# environment (test-environment.sh). See docs/internals/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 kind=${1:-}
 [ $# -eq 0 ] || shift
-root=$PWD copy=$PWD/build/$kind venv=$PWD/.venv interpreter=python3
-preload=()
+root=$PWD copy=$PWD/build/$kind venv=$PWD/.venv
+preload=() compiler=${CC:-cc}
 
 case $kind in
 debug)
@@ -37,14 +40,17 @@ tsan)
     preload=(libtsan.so)
     export TSAN_OPTIONS=halt_on_error=1:suppressions=$root/tools/tsan.supp
     ;;
-freethreaded)
-    venv=$copy/.venv interpreter=$root/build/cpython-freethreaded/bin/python3
-    [ -x "$interpreter" ] || tools/build-freethreaded.sh build/cpython-freethreaded
-    export PYTHON_GIL=0         # even if an imported extension requires the GIL
-    export PIP_PREFER_BINARY=1  # some packages have free-threaded wheels only for older versions
+coverage)
+    export VELOCITY_DEBUG=1 GCOV_ERROR_FILE=/dev/null  # tests that switch users cannot write counts
+    compiler+=" --coverage -fprofile-update=atomic -fprofile-exclude-files=build/generated"
+    [ ! -d "$copy" ] || find "$copy" -name '*.gcda' -delete
+    ;;
+oldest | newest | freethreaded)
+    export VELOCITY_DEBUG=1
+    venv=$copy/.venv
     ;;
 *)
-    sed -n '2,12s/^# \{0,1\}//p' "$0" >&2
+    sed -n '2,15s/^# \{0,1\}//p' "$0" >&2
     exit 2
     ;;
 esac
@@ -55,9 +61,15 @@ find "$copy" \( -path "$copy/build" -o -path "$copy/.venv" \) -prune \
     -o -type f ! -name '*.so' -exec rm -f {} +
 tar -cf - --exclude=./build --exclude=./dist --exclude='./.venv*' --exclude='./.*_cache' \
     --exclude=./.git --exclude='*.so' --exclude=__pycache__ . | tar -xf - -C "$copy"
-make --no-print-directory -C "$copy" PYTHON="$interpreter" VENV="$venv" build "$venv/.test"
+if [ "$venv" = "$root/.venv" ]; then
+    make --no-print-directory -s .venv/.test
+else
+    tools/test-environment.sh "$kind"
+fi
+CC=$compiler make --no-print-directory -C "$copy" VENV="$venv" --old-file="$venv/.base" build
 
 cd "$copy"
+[ "$kind" != freethreaded ] || export PYTHON_GIL=0  # even if an imported extension requires the GIL
 export PYTHONPATH=$copy
 if [ ${#preload[@]} -gt 0 ]; then
     LD_PRELOAD=$(printf -- '-print-file-name=%s\n' "${preload[@]}" | xargs -n 1 ${CC:-cc} | xargs)

@@ -1,25 +1,10 @@
 #!/usr/bin/env bash
-# Runs a command with PostgreSQL's server available, and makes the tests that need it fail instead
-# of being skipped. If it is missing, it installs conda-forge's package in build/postgres with
-# micromamba.
+# Runs a command with PostgreSQL's server available, from conda-forge if necessary.
 set -euo pipefail
-prefix=$(cd "$(dirname "$0")/.." && pwd)/build/postgres
+root=$(cd "$(dirname "$0")/.." && pwd)
 
-if ! command -v initdb > /dev/null && ! compgen -G "/usr/lib/postgresql/*/bin/initdb" > /dev/null
-then
-    if [ ! -e "$prefix/.installed" ]; then
-        if ! command -v micromamba > /dev/null; then
-            echo "initdb is not on PATH. Install PostgreSQL's server, or install micromamba, with" \
-                "which this command installs it" >&2
-            exit 1
-        fi
-        echo "Installing PostgreSQL in $prefix." >&2
-        rm -rf "$prefix"
-        micromamba create --quiet --yes --prefix "$prefix" --override-channels \
-            --channel conda-forge "postgresql>=15" >&2
-        touch "$prefix/.installed"
-    fi
-    PATH=$PATH:$prefix/bin
+if ! command -v initdb > /dev/null && ! compgen -G "/usr/lib/postgresql/*/bin/initdb" > /dev/null; then
+    "$root/tools/install-conda.sh" postgres "postgresql>=15"
+    PATH=$PATH:$root/build/postgres/bin
 fi
-export VELOCITY_REQUIRE_POSTGRES=1
 exec "$@"

@@ -71,6 +71,7 @@ def test_zsh(script, setup):
     check(["zsh", "-f"], setup)
 
 
+@pytest.mark.slow
 def test_fish(script):
     script("fish")
     lines = "".join(f'echo (complete -C "velocity {typed}");' for typed in COMPLETED)
