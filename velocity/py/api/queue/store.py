@@ -154,20 +154,25 @@ class JobStore:
         """If the job is held with this token, merge `fields` and make it due after `delay`, or
         delete it if `fields` is None. Return whether it was held.
         """
-        while (op := self.change_op(id, token, fields, delay, ttl)) is not None:
+        while op := self.change_op(self.jobs.get(id), self.time(), token, fields, delay, ttl):
             if self._apply(op):
                 return True
         return False
 
     def change_op(
-        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+        self,
+        job: Document | None,
+        now: int,
+        token: int,
+        fields: Mapping[str, Any] | None,
+        delay: int,
+        ttl: int,
     ) -> Op | None:
         """Return `change` as a conditional write, or None if the job is not held."""
-        job, now = self.jobs.get(id), self.time()
         if job is None or not is_held(job, token, now):
             return None
         if fields is None:
-            return "delete", self.jobs, id, None, None, job._stamp
+            return "delete", self.jobs, job.id, None, None, job._stamp
         return self._update(job, {**fields, "due": now + delay, "sequence": now}, ttl)
 
     def renew(self, id: str, token: int, lease: int) -> bool:

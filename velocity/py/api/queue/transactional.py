@@ -80,14 +80,24 @@ def commit(tx: Transaction, ops: list[Op]) -> list[int]:
 
 
 def _completions(tx: Transaction) -> list[Op]:
+    by_queue: dict[Queue, list[Job]] = {}
+    for job in tx._completed:
+        by_queue.setdefault(job._queue, []).append(job)
+    return [op for queue, jobs in by_queue.items() for op in _completions_in(tx, queue, jobs)]
+
+
+def _completions_in(tx: Transaction, queue: Queue, jobs: list[Job]) -> list[Op]:
+    """Read all jobs in one call, so that the commit can fit between two renewals."""
+    store, handle = queue._channel.store, tx._handle(queue.name)
+    documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
     ops: list[Op] = []
-    for job, result in tx._completed.items():
-        store = job._queue._channel.store
-        if (op := store.change_op(job.id, job._token, *job._completion(result))) is None:
+    for job, document in zip(jobs, documents):
+        completion = job._completion(tx._completed[job])
+        if (op := store.change_op(document, now, job._token, *completion)) is None:
             job._ended(False)
             raise ConflictError(
                 f"job {job.id!r} in {job._queue.name!r} is no longer held: its lease has ended, or "
                 "it is settled. Nothing was written. Do not retry the transaction"
             )
-        ops.append((op[0], tx._handle(job._queue.name), *op[2:]))
+        ops.append((op[0], handle, *op[2:]))
     return ops
