@@ -150,7 +150,15 @@ class Engine:
     def health(self, probe: bool = False) -> dict[str, str]: ...
 
 class WouldBlock(BaseException):
-    """A call of an inline handle would have had to wait, and has had no effect."""
+    """A call on the event loop would have had to wait, and has had no effect."""
+
+def without_commit_wait(call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+    """Make a call in which writes by id, commits, validation, queue calls and new change readers
+    raise WouldBlock instead of waiting for the commit lock. It must make at most one write.
+    """
+
+def with_commit_lock(engine: Engine, call: Callable[[], T]) -> T:
+    """For tests: hold the commit lock during a call, which must not use the engine."""
 
 class CollectionBase:
     """The hot methods of a Collection, which call the core directly."""

@@ -63,11 +63,18 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
     return VEL_OK;
 }
 
+vel_status changes_try_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
+                            uint32_t position, uint64_t *floor, uint64_t *newest) {
+    *r = (vel_changes){.engine = e, .collection = c};
+    if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
+    vel_status status = open_locked(r, since, position, floor, newest);
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
 vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                         uint32_t position, uint64_t *floor, uint64_t *newest) {
-    memset(r, 0, sizeof *r);
-    r->engine = e;
-    r->collection = c;
+    *r = (vel_changes){.engine = e, .collection = c};
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = open_locked(r, since, position, floor, newest);
     pthread_mutex_unlock(&e->commit_lock);

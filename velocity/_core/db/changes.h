@@ -75,6 +75,9 @@ typedef struct {
  * VEL_E_MEMORY_LIMIT if the ring does not fit. Call without the GIL. */
 vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                         uint32_t position, uint64_t *floor, uint64_t *newest);
+/* Like changes_open, but returns VEL_BUSY instead of waiting for commit_lock. */
+vel_status changes_try_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
+                            uint32_t position, uint64_t *floor, uint64_t *newest);
 /* Replace *out with the next changes: at most CHANGES_BATCH, of which only the first may be larger
  * than a window. Returns VEL_OK, with *count 0 if there is nothing new; VEL_NOT_FOUND if compaction
  * or the ring has overtaken the reader; or VEL_E_*, in which case the *count changes read before

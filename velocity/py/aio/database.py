@@ -12,12 +12,13 @@ import functools
 import inspect
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping
+from contextlib import suppress
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 from velocity._core.engine import close_block
-from velocity._core.errors import ConflictError
+from velocity._core.errors import ConflictError, VelocityError
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.loop_pool import LoopPools
 from velocity.py.aio.overloads import Get, GetByName, GetInTransaction, Pop, PopByName
@@ -29,6 +30,7 @@ from velocity.py.aio.wrappers import (
     by_name,
     claims,
     cursors,
+    exit_inline,
     lists,
     reads,
     scans,
@@ -213,10 +215,10 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
         trace: TracebackType | None,
     ) -> None:
         close_block(self._sync)  # a cancellation may keep the thread below from running
-        if kind is None and self._runner.writes_may_wait:
-            await self._runner.wait(self._sync.__exit__, kind, error, trace)
-        else:
+        if kind is not None:
             self._sync.__exit__(kind, error, trace)
+        elif not exit_inline(self, kind, error, trace):
+            await self._runner.wait(self._sync.__exit__, kind, error, trace)
 
     commit = writes(Transaction.commit)
     """Apply all writes atomically. See `Transaction.commit`."""
@@ -272,6 +274,14 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
         """Complete a job when the transaction commits. See `Transaction.done`."""
         target = job._sync if isinstance(job, AsyncJob) else job
         await self._runner.wait(self._sync.done, target, result)
+
+
+def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Return a collection that knows its level, which a client would fetch on first use."""
+    collection = find(*args, **kwargs)
+    with suppress(VelocityError):  # the collection may just have been created
+        _ = collection.level
+    return collection
 
 
 class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
@@ -379,7 +389,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         find: Any = self._sync.collection
         fields = given({"id_field": id_field, "version_field": version_field})
         if self._runner.reads_may_wait:  # a node may have to contact its peers
-            return self._wrapped(await self._runner.wait(find, name, type, **fields))
+            return self._wrapped(await self._runner.wait(_with_level, find, name, type, **fields))
         return self._wrapped(find(name, type, **fields))
 
     @overload
@@ -421,6 +431,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Create a collection and return it. See `VelocityDB.create_collection`."""
         create: Any = self._sync.create_collection
         made = await self._runner.wait(
+            _with_level,
             create,
             name,
             schema,

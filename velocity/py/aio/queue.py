@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.limits import Limits
 from velocity.py.aio.claims import revocable_claim
-from velocity.py.aio.wrappers import AsyncWrapper, waits, writes
+from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, waits, writes
 from velocity.py.api.queue.arguments import Seconds, Topics, checked_topics, deadline, integer
 from velocity.py.api.queue.job import Job, JobInfo
 from velocity.py.api.queue.lock import Lock
@@ -110,11 +110,8 @@ class AsyncJob(AsyncWrapper[Job]):
 
 async def _exit(wrapper: AsyncWrapper[Job | Lock], *error: Any) -> None:
     """End a `with` block, even if the task is cancelled before a thread is free."""
-    runner, leave = wrapper._runner, partial(wrapper._sync.__exit__, *error)
-    if runner.writes_may_wait:
-        await revocable_claim(partial(runner.wait, leave))
-    else:
-        leave()
+    if not exit_inline(wrapper, *error):
+        await revocable_claim(partial(wrapper._runner.wait, wrapper._sync.__exit__, *error))
 
 
 class AsyncQueue(AsyncWrapper[Queue]):
@@ -207,7 +204,8 @@ class AsyncQueue(AsyncWrapper[Queue]):
         """Wait until a job is done or dead. See `Queue.wait`."""
         limits = Limits()
         return await revocable_claim(
-            partial(_in_own_thread, self._sync._wait, id, timeout, limits), limits.cancel
+            partial(_in_own_thread, self._sync._wait, id, timeout, limits),
+            partial(_in_own_thread, limits.cancel),  # which may free the wait's change stream
         )
 
     put = writes(Queue.put)

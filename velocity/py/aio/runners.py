@@ -37,8 +37,9 @@ def database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
     """Return the runner for a database, given the one that has opened it."""
     if isinstance(db._backend, RemoteBackend) and db._tracer is None:
         runner = RemoteRunner(runner, loops, db._backend, db)
-    runner.reads_may_wait = db.capabilities.reads_may_wait
-    runner.writes_may_wait = db.capabilities.writes_may_wait
+    if db._backend.default is None:  # else an attempt on the loop could consume an iterator
+        runner.reads_may_wait = db.capabilities.reads_may_wait
+        runner.writes_may_wait = db.capabilities.writes_may_wait
     return runner
 
 

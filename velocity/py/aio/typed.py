@@ -170,6 +170,7 @@ class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
         self._watch, self._convert = watch, convert
 
     async def __aenter__(self) -> AsyncTypedWatch[T]:
+        await self._watch.__aenter__()
         return self
 
     async def __aexit__(self, *exception: object) -> None:
@@ -227,7 +228,8 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         """Like the wrapper `claims`: a cancelled task still gets the document that it has taken."""
         runner, collection = self._runner, self._sync.untyped
         is_local = runner.inline is not None and not collection._intercepts
-        if is_local and name != "popitem" and are_small([*args, *kwargs.values()]):
+        is_short = name != "popitem" and are_small([*args, *kwargs.values()])
+        if is_local and is_short and not runner.barriers:
             runner.calls_left -= 1
             if runner.calls_left <= 0 and runner.must_yield():
                 await asyncio.sleep(0)

@@ -1,32 +1,69 @@
 """A watch for asyncio: `async for event in users.watch()`.
 
 Reads run on the database's executor. A wait can last indefinitely and must not occupy one of its
-threads, so the watch starts its own thread the first time that there is nothing to read. All
-waiting tasks share one future, which that thread completes.
+threads, so the watch has its own thread, which also frees it. All waiting tasks share one future,
+which that thread completes.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from queue import SimpleQueue
 from types import TracebackType
 from typing import Any
 
-from velocity._core.engine import ChangeReader, detect_fork
+from velocity._core.engine import detect_fork
 from velocity._core.errors import VelocityError
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.runtime.runner import Runner
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import BackgroundThread
 
 WAIT = 1.0  # seconds between checks of the main thread during a wait
 
 _Run = Callable[[Callable[[], int | None]], Coroutine[Any, Any, int | None]]
-_WaitRequest = tuple[int, "asyncio.Future[None]"]  # the sequence number to wait after
+_WaitRequest = tuple[Watch, int, "asyncio.Future[None]"]  # with the sequence number to wait after
+
+
+class WatchOpening:
+    """Opens a watch on the executor. Later calls wait for that, so the watch sees their writes."""
+
+    def __init__(self, open: Callable[[], Watch], runner: Runner) -> None:
+        self.watch: Watch | None = None
+        self.error: Exception = VelocityError(
+            "the process forked before this change stream was open. Call watch() again"
+        )
+        self._barrier, self._barriers, self._is_freed = threading.Event(), runner.barriers, False
+        detect_fork()
+        self._barriers.add(self._barrier)
+        runner.start(lambda: self._open(open))
+
+    def _open(self, open: Callable[[], Watch]) -> None:
+        try:
+            self.watch = open()
+        except Exception as error:
+            self.error = error
+        finally:
+            self._lift_barrier()
+        if self._is_freed:
+            self._free()
+
+    def _lift_barrier(self) -> None:
+        self._barriers.discard(self._barrier)
+        self._barrier.set()
+
+    def _free(self) -> None:
+        """Free the watch, now or as soon as it is open."""
+        self._is_freed = True
+        self._lift_barrier()
+        if self.watch is not None:
+            self.watch._free()
 
 
 class AsyncWatch(AsyncIterator[ChangeEvent]):
@@ -34,12 +71,15 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
 
     Cancelling a task that waits for an event loses no events. Call `close` when you are done, or
     use the stream in an `async with` block.
+
+    A stream that must wait for a server or a lock opens in the background. Entering the block and
+    `next` wait for that, and raise its errors.
     """
 
-    def __init__(self, watch: Watch, run: _Run) -> None:
-        self._watch = watch
-        self._run = run
+    def __init__(self, watch: Watch | WatchOpening, run: _Run) -> None:
+        self._source, self._run, self._closed = watch, run, False
         self._reset_thread()
+        self._start_thread()
         reset_on_fork(self, AsyncWatch._reset_thread)
 
     def _reset_thread(self) -> None:
@@ -47,10 +87,33 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         self._future: asyncio.Future[None] | None = None  # of the latest request
         self._has_thread = False
 
+    def _start_thread(self) -> None:
+        if not self._has_thread:
+            self._has_thread = True
+            BackgroundThread("velocity-watch", _wait_for_changes, self._source, self._requests)
+
+    @property
+    def _watch(self) -> Watch | None:
+        return self._source.watch if isinstance(self._source, WatchOpening) else self._source
+
+    async def _opened(self) -> Watch | None:
+        """Return the watch once it is open, or None if it is closed before that."""
+        source = self._source
+        if isinstance(source, WatchOpening) and source.watch is None and not self._closed:
+            await self._run(lambda: None)  # waits at the barrier
+            if source.watch is None and not self._closed:
+                raise source.error
+        return self._watch
+
     def __del__(self) -> None:
         self._end()
 
     async def __aenter__(self) -> AsyncWatch:
+        try:
+            await self._opened()
+        except BaseException:
+            self._end()
+            raise
         return self
 
     async def __aexit__(
@@ -73,7 +136,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     @property
     def closed(self) -> bool:
         """Whether the change stream has been closed."""
-        return self._watch.closed
+        return self._closed or (self._watch is not None and self._watch.closed)
 
     async def next(self, timeout: float | None = None) -> ChangeEvent | None:
         """Wait for the next event and return it.
@@ -88,33 +151,30 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
             HistoryLostError: The next changes are no longer available.
         """
         deadline = None if timeout is None else time.monotonic() + timeout
-        while not self._watch.closed:
-            for event in self._watch._events:
+        watch = self._watch or await self._opened()
+        while watch is not None and not (self._closed or watch.closed):
+            for event in watch._events:
                 return event
-            sequence = await self._run(self._watch._poll)
+            sequence = await self._run(watch._poll)
             if sequence is not None:
                 check_main_thread()
                 left = None if deadline is None else deadline - time.monotonic()
                 if left is None or left > 0:
-                    await self._wait(sequence, left)
-                elif not await self._run(self._watch._catch_up):
+                    await self._wait(watch, sequence, left)
+                elif not await self._run(watch._catch_up):
                     return None
         return None
 
-    async def _wait(self, sequence: int, timeout: float | None) -> None:
+    async def _wait(self, watch: Watch, sequence: int, timeout: float | None) -> None:
         """Wait for at most `timeout` seconds until changes may follow `sequence`."""
         loop = asyncio.get_running_loop()
         detect_fork()
-        if not self._has_thread:
-            self._has_thread = True
-            BackgroundThread(
-                "velocity-watch", _wait_for_changes, self._watch._reader, self._requests
-            )
+        self._start_thread()  # in a forked child
         future = self._future
         if future is None or future.done() or future.get_loop() is not loop:
             future = self._future = loop.create_future()
-            self._requests.put((sequence, future))
-        if self._watch.closed:  # the thread may have exited already, or missed the close
+            self._requests.put((watch, sequence, future))
+        if self.closed:  # the thread may have exited already, or missed the close
             self._requests.put(None)
         else:
             await asyncio.wait([future], timeout=timeout)
@@ -124,16 +184,22 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         self._end()
 
     def _end(self) -> None:
-        self._watch.close()
+        if not self._closed:
+            self._closed = True
+            if (watch := self._watch) is not None:
+                watch.close()
         self._requests.put(None)
 
 
-def _wait_for_changes(reader: ChangeReader, requests: SimpleQueue[_WaitRequest | None]) -> None:
-    """Complete the future of each request once there may be changes to read."""
+def _wait_for_changes(
+    source: Watch | WatchOpening, requests: SimpleQueue[_WaitRequest | None]
+) -> None:
+    """Complete the future of each request once there may be changes, and finally free the watch."""
     while request := requests.get():
-        sequence, future = request
+        watch, sequence, future = request
         with contextlib.suppress(VelocityError):  # the next read raises it
-            while not reader.wait(sequence, WAIT):
+            while not watch._reader.wait(sequence, WAIT):
                 check_main_thread()
         with contextlib.suppress(RuntimeError):  # the loop is closed
             future.get_loop().call_soon_threadsafe(future.set_result, None)
+    source._free()

@@ -1,9 +1,9 @@
 """Wraps synchronous methods as coroutines, and decides where each call runs.
 
 `reads`, `writes`, `tries` and `claims` first run on the runner's inline handle, if it has one
-(inline.py). Without one, `reads` and `writes` run directly if the backend declares that they never
-wait. `waits` have no such attempt, because they sync or are unbounded. Every other call is sent
-from the event loop if the runner can do that, and otherwise runs in a thread.
+(inline.py). Without one, `reads` and `writes` are tried directly if the backend declares that they
+need no I/O. `waits` have no such attempt, because they sync or are unbounded. Every other call is
+sent from the event loop if the runner can do that, and otherwise runs in a thread.
 
 A task yields to the loop only before an inline call, so a cancellation never follows its effect.
 """
@@ -13,22 +13,24 @@ from __future__ import annotations
 import inspect
 from asyncio import sleep
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from velocity._core.engine import WouldBlock, check_write
+from velocity._core.engine import WouldBlock, check_write, without_commit_wait
 from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
-from velocity.py.aio.watch import AsyncWatch
+from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
 from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.usage import check_arguments
+from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.embedded.watch import Watch
 from velocity.py.runtime.runner import Runner
 
@@ -87,7 +89,7 @@ def _run(
 ) -> Awaitable[Any]:
     """Make a call that may wait."""
     runner = wrapper._runner
-    if name not in _CHECKED or is_plain(name, args, kwargs):
+    if not runner.barriers and (name not in _CHECKED or is_plain(name, args, kwargs)):
         if (sent := runner.send(wrapper._sync, name, args, kwargs)) is not None:
             return sent
     run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
@@ -120,6 +122,7 @@ def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitabl
             handle = self._sync
         if (
             handle is not None
+            and not runner.barriers
             and (may_wait or are_small(args))
             and (not kwargs or are_small(kwargs.values()))
         ):
@@ -127,7 +130,9 @@ def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitabl
             if runner.calls_left <= 0 and runner.must_yield():
                 await sleep(0)
             try:
-                return getattr(handle, name)(*args, **kwargs)
+                if handle is runner.inline:
+                    return getattr(handle, name)(*args, **kwargs)
+                return without_commit_wait(getattr(handle, name), *args, **kwargs)
             except WouldBlock:
                 pass
         elif name in _CHECKED:
@@ -136,6 +141,17 @@ def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitabl
 
     copy_metadata(call, method)
     return call
+
+
+def exit_inline(wrapper: AsyncWrapper[Any], *error: Any) -> bool:
+    """End a `with` block that writes, and return True, unless that needs a thread."""
+    if wrapper._runner.writes_may_wait or wrapper._runner.barriers:
+        return False
+    try:
+        without_commit_wait(wrapper._sync.__exit__, *error)
+    except WouldBlock:
+        return False
+    return True
 
 
 def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
@@ -245,7 +261,18 @@ def watches(
     """Wrap a watch as an asynchronous iterator."""
 
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncWatch:
-        return AsyncWatch(_bound_method(self, method)(*args, **kwargs), self._runner.wait)
+        open, runner = partial(_bound_method(self, method), *args, **kwargs), self._runner
+        if _is_embedded(self._sync):
+            with suppress(WouldBlock):
+                return AsyncWatch(without_commit_wait(open), runner.wait)
+        return AsyncWatch(WatchOpening(open, runner), runner.wait)
 
     copy_metadata(call, method)
     return call
+
+
+def _is_embedded(sync: Any) -> bool:
+    """Whether a collection, or each one of a database, is read without another process."""
+    return isinstance(sync._backend, EmbeddedBackend) and (
+        isinstance(sync, Collection) or sync.config.cluster is None
+    )

@@ -18,6 +18,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, Protocol, TypeVar
 
 from velocity._core.codec import Codec
+from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity._core.errors import (
     ConfigError,
     DuplicateKeyError,
@@ -212,7 +213,10 @@ def _coroutine(
     import asyncio  # deferred: slow to import, and already loaded if there are coroutines
 
     async def run(call: Callable[..., Any], *args: Any) -> Any:
-        return await asyncio.to_thread(call, *args) if may_wait else call(*args)
+        if not may_wait and cache.results._backend.default is None:  # it may consume an iterator
+            with suppress(WouldBlock):
+                return without_commit_wait(call, *args)
+        return await asyncio.to_thread(call, *args)
 
     @functools.wraps(function)
     async def call(*args: Any, **kwargs: Any) -> Any:

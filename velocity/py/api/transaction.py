@@ -23,6 +23,7 @@ from velocity._core.engine import (
     CASResult,
     QueryResult,
     TransactionBase,
+    WouldBlock,
     cas_result_of,
     close_block,
     open_block,
@@ -144,11 +145,15 @@ class Transaction:
         for (name, id), document in self._read.items():
             stamp = 0 if document is None else document._stamp
             ops.append(("check", self._db._handle(name), id, None, None, stamp))
-        if self._completed:
-            from velocity.py.api.queue.transactional import commit
+        try:
+            if self._completed:
+                from velocity.py.api.queue.transactional import commit
 
-            return commit(self, ops + self._ops)[len(ops) :]
-        return self._apply(ops + self._ops)[len(ops) :]
+                return commit(self, ops + self._ops)[len(ops) :]
+            return self._apply(ops + self._ops)[len(ops) :]
+        except WouldBlock:  # velocity.aio repeats the commit in a thread
+            self._ended = ""
+            raise
 
     def _validate_reads(self) -> None:
         """End the transaction without its writes. Raises ConflictError as a commit would."""

@@ -6,12 +6,19 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity._core.codec import CallEncoder
-from velocity._core.engine import JobWaiter, Renewer, collection_time, queue_call
+from velocity._core.engine import (
+    JobWaiter,
+    Renewer,
+    WouldBlock,
+    collection_time,
+    queue_call,
+    without_commit_wait,
+)
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.calls import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
 from velocity.py.api.queue.store import JobStore
-from velocity.py.runtime.threads import wait_cooperatively
+from velocity.py.runtime.threads import BackgroundThread, wait_cooperatively
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import decoded
 
@@ -25,6 +32,17 @@ class _NeedsConversion(Exception):
 
 def _decline(value: object) -> NoReturn:
     raise _NeedsConversion
+
+
+def _interrupt(waiter: JobWaiter) -> None:
+    """End a wait without waiting for the commit lock, because an event loop may be the caller."""
+    try:
+        without_commit_wait(waiter.interrupt)
+    except WouldBlock:
+        try:
+            BackgroundThread("velocity-interrupt", waiter.interrupt)
+        except RuntimeError:  # the interpreter is exiting
+            waiter.interrupt()
 
 
 class EngineJobStore(JobStore):
@@ -45,7 +63,7 @@ class EngineJobStore(JobStore):
         def wait(seconds: float) -> int:
             return waiter.wait(encode((list(topics), round(seconds * SECOND)), NO_KEYWORDS))
 
-        with on_cancel(waiter.interrupt):
+        with on_cancel(lambda: _interrupt(waiter)):
             outcome = wait_cooperatively(wait, duration / SECOND)
         check()
         return outcome

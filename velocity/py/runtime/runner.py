@@ -40,6 +40,12 @@ class _Executor:
         self.pool = ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
 
 
+def _after(barriers: set[threading.Event], call: Callable[[], T]) -> T:
+    for barrier in barriers:
+        barrier.wait()
+    return call()
+
+
 class Runner:
     """Runs the blocking calls of one database on its executor."""
 
@@ -47,6 +53,8 @@ class Runner:
         """If `other` is given, share its executor."""
         detect_fork()
         self._executor: _Executor = other._executor if other else _Executor()
+        # Calls wait for the barriers that exist when they begin, and only threads can do that.
+        self.barriers: set[threading.Event] = other.barriers if other else set()
         self.inline: Any = None  # a handle whose calls raise WouldBlock instead of waiting
         self.calls_left = CHECK_CALLS
         self.reads_may_wait = True
@@ -62,6 +70,8 @@ class Runner:
         detect_fork()
         loop = asyncio.get_running_loop()
         bound = functools.partial(call, *args, **kwargs)
+        if self.barriers:
+            bound = functools.partial(_after, self.barriers.copy(), bound)
         try:
             outcome = loop.run_in_executor(self._executor.pool, bound)
         except RuntimeError:  # the main thread has exited, which shuts down all executors
@@ -129,4 +139,5 @@ def _restart_runners() -> None:
         _inherited_pools.append(executor.pool)
         executor.restart()
     for runner in runners:
+        runner.barriers.clear()
         runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all

@@ -69,7 +69,7 @@ cdef bint preload_nowait(vel_engine *e, const vel_write *w) noexcept:
 
 
 class WouldBlock(BaseException):
-    """A call of an inline handle would have had to wait, and has had no effect."""
+    """A call on the event loop would have had to wait, and has had no effect."""
 
 
 @cython.final
@@ -563,6 +563,7 @@ cdef class CollectionBase:
                 status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
         if status == VEL_BUSY:
             self._before_waiting()
+            before_commit_wait()
             with nogil:
                 status = apply_waiting(e, w, 1, now, flags, outcome, error)
                 gil_request()

@@ -103,6 +103,21 @@ def fill_documents(CollectionBase collection not None):
     return count
 
 
+cdef vel_status validate_body(CollectionBase c, const uint8_t *body, size_t size, int mode,
+                              vel_buffer *converted, vel_error *error) except? VEL_BUSY:
+    """Return the status of rules_validate."""
+    error.path[0] = error.what[0] = 0
+    cdef vel_status status = rules_validate(c.e, c.c, body, size, mode, MODE_ATTACHED, converted,
+                                            error)
+    if status == VEL_BUSY:
+        before_commit_wait()
+        with nogil:
+            status = rules_validate(c.e, c.c, body, size, mode, MODE_BLOCKING, converted, error)
+            gil_request()
+        gil_acquired()
+    return status
+
+
 def validated_fields(CollectionBase collection not None, id, fields, bint fill):
     """Return a document's fields as the schema would store them; with `fill`, including defaults.
     Raises SchemaError if they do not conform.
@@ -114,13 +129,10 @@ def validated_fields(CollectionBase collection not None, id, fields, bint fill):
     cdef int mode = SCHEMA_FILL if fill else SCHEMA_FULL
     memset(&body, 0, sizeof(body))
     memset(&stored, 0, sizeof(stored))
-    error.path[0] = error.what[0] = 0
     try:
         collection._begin(&w, id, WRITE_CHECK, REQUIRE_NONE)
         document_encode(collection, id, fields, &body)
-        with nogil:
-            status = rules_validate(collection.e, collection.c, body.data, body.size, mode,
-                                    MODE_BLOCKING, &stored, &error)
+        status = validate_body(collection, body.data, body.size, mode, &stored, &error)
         if status == VEL_E_SCHEMA:
             raise_invalid_document(&w, &error)
         if status < 0:

@@ -207,7 +207,7 @@ cdef class _Batch:
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
                 and not e.options.sync_writes):
             status = engine_apply(e, w, count, now, APPLY_ATTACHED | flags, outcome, error)
-        if status == VEL_BUSY and not self.is_inline:
+        if status == VEL_BUSY and not self.is_inline and not declines_commit_wait:
             with nogil:
                 status = apply_waiting(e, w, count, now, flags, outcome, error)
                 gil_request()

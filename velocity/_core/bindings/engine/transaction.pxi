@@ -59,23 +59,6 @@ cdef Document draft_document(CollectionBase c, object id, uint64_t version, vel_
     return document_new(c._hold(), c.c.names, record)
 
 
-cdef vel_status draft_validate(CollectionBase c, const vel_buffer *draft, int mode,
-                               vel_buffer *converted) noexcept:
-    """Return the status of rules_validate."""
-    cdef vel_error error
-    cdef const uint8_t *body = draft.data + DRAFT_BODY_AT
-    cdef size_t size = draft.size - DRAFT_BODY_AT
-    error.path[0] = error.what[0] = 0
-    cdef vel_status status = rules_validate(c.e, c.c, body, size, mode, MODE_ATTACHED, converted,
-                                            &error)
-    if status == VEL_BUSY:
-        with nogil:
-            status = rules_validate(c.e, c.c, body, size, mode, MODE_BLOCKING, converted, &error)
-            gil_request()
-        gil_acquired()
-    return status
-
-
 cdef object read_document(CollectionBase c, object id):
     """Like `c.get(id)` on a usable handle, but with one lookup for documents of some kilobytes."""
     cdef uint8_t record[DRAFT_STACK_BYTES]
@@ -225,12 +208,14 @@ cdef class TransactionBase:
         cdef uint8_t stack[DRAFT_STACK_BYTES]
         cdef vel_buffer converted
         cdef vel_status status
+        cdef vel_error error
         cdef uint64_t version = 1
         if old is not None:
             version += old._metadata[3] if old._record == NULL else record_version(old._record)
         draft_begin(&converted, stack)
         try:
-            status = draft_validate(c, draft, mode, &converted)
+            status = validate_body(c, draft.data + DRAFT_BODY_AT, draft.size - DRAFT_BODY_AT, mode,
+                                   &converted, &error)
             if status < 0:
                 return None
             if ttl is not None:
@@ -328,7 +313,11 @@ cdef class TransactionBase:
             if step.kind is not None:
                 batch.add_op(step.kind, step.collection, step.id, step.document, step.ttl, None)
             step = step.next
-        batch.run()
+        try:
+            batch.run()
+        except WouldBlock:
+            self._ended = ""
+            raise
         return True
 
     def __enter__(self):

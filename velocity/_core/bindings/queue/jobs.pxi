@@ -73,6 +73,10 @@ def queue_call(CollectionBase c not None, bytes payload not None):
     q.e, q.c, q.name, q.mode, q.error, q.seq = c.e, c.c, c._name, MODE_ATTACHED, &error, 0
     buffer_borrow(&out, stack, sizeof(stack))
     status = queue_execute(&q, &request, &out, &applied)
+    if status == VEL_BUSY and declines_commit_wait:
+        engine_leave(c.e)
+        buffer_free(&out)
+        raise WouldBlock()
     if status == VEL_BUSY or (q.seq and c.e.options.sync_writes):
         with nogil:
             if status == VEL_BUSY:
@@ -152,6 +156,7 @@ cdef class JobWaiter:
         """End the current wait and all later ones. Thread-safe."""
         cdef vel_engine *e = self.collection.e
         self.interrupted = True
-        if not engine_is_inherited(e):
+        if not engine_is_inherited(e) and not job_wait_end(e, &self.w.waiter, MODE_ATTACHED):
+            before_commit_wait()
             with nogil:
                 job_wait_end(e, &self.w.waiter, MODE_BLOCKING)
