@@ -1,0 +1,1 @@
+"""Checks that the calls of velocity.aio never block the event loop."""
