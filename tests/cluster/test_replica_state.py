@@ -372,3 +372,13 @@ def test_write_in_parts_is_applied_after_a_full_disk(tmp_path):
         follower.replica.reopen()
         follower.apply(log, 2)
         assert len(follower.replica.db["jobs"]) == len(puts)
+
+
+def test_a_late_batch_with_a_lower_floor_does_not_admit_a_duplicate(tmp_path):
+    """After a reconnect, the leader may read the old connection's proposals last."""
+    increment = [call("update", "a", {"$inc": {"n": 1}})]
+    with closing(Follower(tmp_path / "replica")) as follower:
+        follower.apply([SETUP, (0, [call("put", "a", {"n": 0})])])
+        for index, (number, floor) in enumerate([(1, 1), (3, 2), (2, 1), (1, 1)], 4):
+            follower.replica.apply(index, 1, CallBatch(2, number, floor, THEN, increment), MEMBERS)
+        assert follower.replica.db["jobs"]["a"]["n"] == 3

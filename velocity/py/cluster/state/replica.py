@@ -263,8 +263,9 @@ class Replica:
     ) -> tuple[dict[int, _SessionState], list[tuple[Any, ...]]]:
         """Return the sessions once a batch is applied, and the writes that persist them."""
         state = self._sessions.get(batch.session) or _SessionState(0, set(), 0)
-        seen = {number for number in (*state.seen, batch.number) if number >= batch.floor}
-        state = _SessionState(batch.floor, seen, self._clock)
+        floor = max(state.floor, batch.floor)  # a batch that was sent earlier may arrive later
+        seen = {number for number in (*state.seen, batch.number) if number >= floor}
+        state = _SessionState(floor, seen, self._clock)
         sessions = {**self._sessions, batch.session: state}
         writes = [_put_session(self._meta, batch.session, state)]
         if len(sessions) > SESSIONS_MAX:
