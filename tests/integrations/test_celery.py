@@ -167,6 +167,24 @@ def test_only_an_outage_leaves_a_run_due(app, url, error, sent):
     assert database(url)["celery_beat"].get("tests/a")["total_run_count"] == 1
 
 
+def test_an_outage_is_logged_while_celery_retries_a_heartbeat(tmp_path, caplog):
+    """Those retries block a worker's event loop, so no other call can report the outage."""
+    url = f"velocity://?socket={tmp_path}/socket&timeout={DEADLINE}"
+    with (
+        velocity.open() as db,
+        velocity.serve(db, f"unix:{tmp_path}/socket") as server,
+        application(tmp_path, url, HOUR) as app,
+        app.connection_for_write() as connection,
+        app.events.Dispatcher(connection) as events,
+    ):
+        events.send("worker-online")
+        server.close()
+        database(url)._backend.pool.timeout = 0
+        policy = {"max_retries": 1, "interval_start": 0}
+        events.send("worker-heartbeat", retry=True, retry_policy=policy)
+    assert caplog.text.count("the broker is unavailable") >= 2
+
+
 def test_an_outage_of_the_broker_does_not_fail_a_chord(app, url):
     app.conf.task_routes = failing_once(kombu.exceptions.OperationalError())
     callback = app.tasks["note"].s()

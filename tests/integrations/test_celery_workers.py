@@ -173,8 +173,7 @@ def test_a_worker_a_beat_and_a_client_continue_after_an_outage_of_the_server(tmp
         kill_group(server)
         open_gate(tmp_path)
         sending = threads.submit(tasks["note"].delay, "sent")
-        # The worker logs no warning if Celery is already retrying a heartbeat in its event loop.
-        eventually(lambda: (site.events - before)["outage in beat"])
+        eventually(lambda: {"outage in worker", "outage in beat"} <= set(site.events - before))
         serve()
 
         assert waiting.result(DEADLINE) == "finished"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 from dataclasses import dataclass
 from typing import Any
@@ -11,6 +12,8 @@ import velocity
 from velocity.py.integrations.celery.bindings import Bindings
 from velocity.py.integrations.celery.storage import MESSAGES, masked
 from velocity.py.integrations.databases import database
+
+logger = logging.getLogger("velocity.celery")
 
 MAILBOX = ".pidbox"  # ends the name of the queue in which a worker receives commands
 LEASE = 30  # seconds
@@ -26,6 +29,11 @@ class Declaration:
     temporary: bool = False  # its bindings expire after the connection has ended
     exclusive: bool = False  # it begins empty, and is deleted with the connection
     message_ttl: float | None = None
+
+
+def report_outage(error: velocity.UnavailableError) -> None:
+    """kombu retries silently, and blocks a worker's event loop while it retries a heartbeat."""
+    logger.warning("the broker is unavailable: %s", error)
 
 
 def url_of(connection: Any) -> str:

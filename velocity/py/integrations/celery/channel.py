@@ -14,7 +14,7 @@ from typing import Any
 from kombu.transport import base, virtual
 
 import velocity
-from velocity.py.integrations.celery.broker import Broker
+from velocity.py.integrations.celery.broker import Broker, report_outage
 from velocity.py.integrations.celery.messages import Message, job_of, message_of
 from velocity.py.integrations.celery.outbox import publish
 
@@ -160,7 +160,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 job = job_of(message, ttl)
                 job.update(id=f"{tag}.{queue}", topic=queue, priority=priority)
                 publish(broker.db, broker.messages, job)
-        except velocity.UnavailableError:
+        except velocity.UnavailableError as error:
+            report_outage(error)
             properties[UNCONFIRMED] = tag  # a retry passes the same dict, and so uses the same ids
             raise
 

@@ -7,7 +7,7 @@ from typing import Any
 from kombu.transport import virtual
 
 import velocity
-from velocity.py.integrations.celery.broker import Broker, hide_secrets, url_of
+from velocity.py.integrations.celery.broker import Broker, hide_secrets, report_outage, url_of
 from velocity.py.integrations.celery.channel import Channel
 from velocity.py.integrations.celery.dispatcher import Dispatcher
 from velocity.py.integrations.celery.storage import masked
@@ -55,7 +55,11 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def establish_connection(self) -> Any:
         """Open the database, unless this process already has it open."""
         hide_secrets(self.client)
-        self.broker = Broker(self.client)
+        try:
+            self.broker = Broker(self.client)
+        except velocity.UnavailableError as error:
+            report_outage(error)
+            raise
         self.dispatcher = Dispatcher(self.broker)
         return super().establish_connection()
 
