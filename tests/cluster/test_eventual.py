@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
-from support.cluster.clusters import Cluster, blocked_syncs
+from support.cluster.clusters import Cluster
 from support.cluster.nodes import Nodes
+from support.pauses import paused
 from support.waiting import DEADLINE, eventually, join, repeat_until
 from velocity import BatchOperation, ConsistencyError
 from velocity.py.cluster.node import node
@@ -284,9 +285,9 @@ def test_sync_writes_waits_for_the_sync(tmp_path):
         logs = cluster.nodes["n1"].create_collection("logs", consistency="eventual")
         logs.put("a", {})
         converged(cluster, {"a": {}})
-        with blocked_syncs("n1/eventual") as waits:
+        with paused("commit", "n1/eventual") as waits:
             put = threads.submit(logs.put, "b", {})
-            assert waits.wait(30) and not put.done()
+            assert waits.wait(DEADLINE) and not put.done()
         assert put.result(DEADLINE) == 1
         converged(cluster, {"a": {}, "b": {}})
 

@@ -16,6 +16,7 @@ from support.cluster.clusters import Cluster
 from support.cluster.deployment import retried
 from support.cluster.nodes import Nodes
 from support.cluster.scenarios import Stage
+from support.pauses import paused_raft
 from support.waiting import DEADLINE, accept, eventually
 from velocity._core.waiting import Call, Wait
 from velocity.py.cluster.node.transport import Transport
@@ -83,7 +84,7 @@ def test_other_calls_of_the_entry_are_still_retried(tmp_path):
         failed, kept = (
             Call(encoded(head | {"args": [id, {}]}), None, Wait(gone=True)) for id in "ab"
         )
-        with node._drive_lock:  # so that it does not notice the loss of its leader
+        with paused_raft(node):  # so that it does not notice the loss of its leader
             cluster.stop(leader)
             node.submit(node.writes, failed, kept)
             node.writes.propose(node._consensus, node.replica)
@@ -106,7 +107,7 @@ def test_interrupted_write_is_withdrawn(tmp_path):
 
         before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
         try:
-            with node._drive_lock, pytest.raises(KeyboardInterrupt):
+            with paused_raft(node), pytest.raises(KeyboardInterrupt):
                 pool.submit(interrupt)
                 c.put("a", {})
         finally:

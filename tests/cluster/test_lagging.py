@@ -12,6 +12,7 @@ pytest.importorskip("prometheus_client")
 import velocity  # noqa: E402
 from support.cluster.clusters import Cluster  # noqa: E402
 from support.console import console, fetch  # noqa: E402
+from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually  # noqa: E402
 from velocity.py.client.remote import RemoteCollection  # noqa: E402
 from velocity.py.cluster.node import peers  # noqa: E402
@@ -114,7 +115,7 @@ def test_a_client_watches_a_collection_that_its_node_has_not_applied_yet(tmp_pat
         name = next(name for name in cluster.nodes if name != leader)
         follower = cluster.nodes[name]._backend.node
         with velocity.connect(cluster.addresses[name], timeout=DEADLINE) as client:
-            with follower._drive_lock:
+            with paused_raft(follower):
                 jobs = cluster.nodes[leader].create_collection("jobs", consistency="strong")
                 opening = pool.submit(RemoteCollection(client._backend, "jobs", jobs._number).watch)
                 eventually(follower.reads.calls)

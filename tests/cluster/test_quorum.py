@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
-from support.cluster.clusters import Cluster, blocked_syncs
+from support.cluster.clusters import Cluster
+from support.pauses import paused
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import BatchOperation
 from velocity.py.aio.database import AsyncVelocityDB
@@ -101,7 +102,7 @@ def test_writes_wait_for_quorum_size_acknowledgements(tmp_path):
                 for each in zip((leader, follower), clients)
                 for way in ways_to_write(cluster.nodes[each[0]], each[1])
             ]
-            with blocked_syncs(f"{slow}/journal"):
+            with paused("commit", f"{slow}/journal"):
                 writes = [threads.submit(way, f"w{n}") for n, way in enumerate(ways)]
                 eventually(lambda: len(stock) == len(ways))
                 jobs.put("a", {})

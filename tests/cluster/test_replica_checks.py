@@ -6,6 +6,7 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.pauses import paused_raft
 from support.waiting import eventually, run_async
 from velocity.py.aio.database import AsyncVelocityDB
 from velocity.py.cluster.state.replica import _applying
@@ -21,7 +22,7 @@ def corrupt(db):
     """Change a node's replica outside the log."""
     replica = db._backend.node.replica
     stamp = replica.db["jobs"]["a"]._stamp + 1
-    with db._backend.node._drive_lock, _applying(replica.db), fixed_time(stamp):
+    with paused_raft(db._backend.node), _applying(replica.db), fixed_time(stamp):
         replica.db["jobs"].put("a", {"n": "wrong"})
 
 

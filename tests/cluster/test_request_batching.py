@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
-from support.cluster.clusters import Cluster, blocked_syncs
+from support.cluster.clusters import Cluster
+from support.pauses import paused
 from support.waiting import DEADLINE, eventually, join, waitpid
 from velocity.py.server import threads as server_threads
 from velocity.py.wire.frames import CALL, ERROR
@@ -110,7 +111,7 @@ def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
         one = cluster.nodes["n1"]
         with velocity.connect(cluster.addresses["n1"], timeout=60) as db:
             jobs = db.create_collection("jobs", consistency="strong")
-            with blocked_syncs("/n2/journal/"):
+            with paused("commit", "/n2/journal/"):
                 written = threads.submit(jobs.put, "a", {})
                 eventually(one._backend.node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")

@@ -9,6 +9,7 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.wire.errors import OUTCOME_TEXT
@@ -40,7 +41,7 @@ def test_quorum_reads_of_different_documents_share_a_barrier(tmp_path):
         stock, node = follower["stock"], follower._backend.node
 
         def barriers_of_eight_reads():
-            with node._drive_lock:
+            with paused_raft(node):
                 before = node._consensus.read_index.number
                 reads = [threads.submit(stock.get, f"d{n}") for n in range(8)]
                 eventually(lambda: len(node.reads.waiting) == 8)

@@ -10,6 +10,7 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster, free_ports
 from support.cluster.replacing import check, counted
+from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually, join, wait_until_closed
 from velocity import ClusterConfig
 from velocity.py.cluster.node import node
@@ -306,7 +307,7 @@ def test_handles_stay_valid_after_a_snapshot_is_installed(tmp_path):
         jobs.put("a", {})
         # Wait until the handle reads locally, under a lease.
         eventually(lambda: jobs["a"].version and jobs._local is not None)
-        with one._backend.node._drive_lock:
+        with paused_raft(one._backend.node):
             one._backend.node.replica.db.backup(tmp_path / "snapshot")
             one._backend.node.replica.install(str(tmp_path / "snapshot"))
         assert jobs.put("a", {}) == jobs["a"].version == 2

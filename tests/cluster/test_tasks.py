@@ -12,6 +12,7 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.pauses import paused_raft
 from support.waiting import eventually, run_async
 from velocity import aio
 from velocity.py.aio.database import AsyncVelocityDB
@@ -54,7 +55,7 @@ def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
             node = own._sync._backend.node
             jobs = await db.create_collection("jobs", consistency="strong")
             await jobs.put("a", {})
-            with node._drive_lock:  # no thread can run Raft, so all writes are queued at once
+            with paused_raft(node):  # all writes are queued at once
                 given_up, *tasks = [asyncio.create_task(work(jobs, f"j{n}")) for n in range(TASKS)]
                 await asyncio.to_thread(eventually, lambda: len(node.writes.calls()) == TASKS)
                 given_up.cancel()

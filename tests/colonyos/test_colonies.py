@@ -190,7 +190,7 @@ def test_failed_removal_removes_nothing(tmp_path):
     adapter = ColonyOSAdapter(config)
     fill_colony(adapter, "c")
     before = belongings(adapter, "c")
-    with fault("sync", errno.EIO):
+    with fault("commit", errno.EIO):
         with pytest.raises(StorageError):
             adapter.remove_colony_by_name("c")
         assert belongings(adapter, "c") == before

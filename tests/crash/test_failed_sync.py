@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import errno
 import os
-from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.clocks import engines_ahead
 from support.faults import fault
 from support.store import contents
 from support.waiting import eventually
@@ -67,7 +67,8 @@ def test_database_is_read_only_after_a_failed_sync(error, durable):
 def test_background_fsync_failure_is_reported(durable):
     db = durable.open()
     users = db.create_collection("users")
-    with fault("sync", errno.EIO):
+    db.flush()
+    with fault("commit", errno.EIO):
         users.put("a", {"n": 1})
         eventually(lambda: not db.health().ok)
         with pytest.raises(StorageError):
@@ -101,14 +102,13 @@ def test_expired_documents_that_cannot_be_removed_are_not_returned(durable):
     users = db.create_collection("users")
     users.insert("ever", {"n": 2})
     db.flush()
-    with fault("sync", errno.EIO):  # before the write, whose TTL wakes the flusher
-        users.insert("short", {"n": 1}, ttl=1.0)
-        expired = datetime.now(timezone.utc) + timedelta(seconds=1.0)
+    with fault("commit", errno.EIO):  # before the write, whose TTL wakes the flusher
+        users.insert("short", {"n": 1}, ttl=3600)
         with pytest.raises(StorageError):
             db.flush()
-    eventually(lambda: datetime.now(timezone.utc) > expired)
-    for name, absent in EXPIRED.items():
-        assert absent(users), name
+    with engines_ahead(3600):
+        for name, absent in EXPIRED.items():
+            assert absent(users), name
     with pytest.raises(StorageError):
         db.close()
 

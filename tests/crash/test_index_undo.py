@@ -66,7 +66,7 @@ def writes(db, users):
 def test_failed_sync_rolls_back_index_entries(durable):
     db = durable.open(sync_writes=True)
     users = indexed(db)
-    with fault("sync", errno.EIO):
+    with fault("commit", errno.EIO):
         for name, call in writes(db, users).items():
             with pytest.raises(StorageError):
                 call()

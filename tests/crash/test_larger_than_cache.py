@@ -195,7 +195,7 @@ def test_write_buffer_stays_readable_when_its_flush_fails(persistent):
 def test_blind_writes_roll_back_when_sync_fails(persistent, write_buffer_size):
     db = small(persistent, sync_writes=True)
     workload = Workload(db, 4)
-    with fault("sync", errno.EIO), pytest.raises(StorageError):
+    with fault("commit", errno.EIO), pytest.raises(StorageError):
         workload.put(4000)
     workload.check()
     with pytest.raises(StorageError):

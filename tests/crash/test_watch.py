@@ -42,7 +42,7 @@ def test_rolled_back_write_is_never_delivered(durable):
     users = db.create_collection("users")
     users.put("a", {"n": 1})
     watch = users.watch(since=0)
-    with fault("sync", errno.EIO):
+    with fault("commit", errno.EIO):
         with pytest.raises(StorageError):
             users.put("a", {"n": "undone"})
         assert plain(drain(watch)) == [("insert", "a", {"n": 1}, 1)]

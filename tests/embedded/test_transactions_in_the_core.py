@@ -11,10 +11,11 @@ from functools import partial
 import pytest
 
 import velocity
+from support.clocks import engines_ahead
 from support.processes.children import run_in_fork
 from support.random_transactions import compare
 from support.threads import run_threads
-from support.waiting import attempts, eventually, repeat_until
+from support.waiting import repeat_until
 from velocity import (
     ConflictError,
     DatabaseClosedError,
@@ -97,15 +98,13 @@ def test_a_long_transaction_reads_its_writes(memory, in_python):
 
 
 def test_a_document_that_expires_after_it_was_read_is_a_conflict(memory):
-    for attempt, _ in enumerate(attempts()):
-        tx = memory.transaction()
-        memory.put("c", "b", {}, ttl=0.02 * 2**attempt)
-        if tx.get("c", "b") is not None:
-            break
-    eventually(lambda: "b" not in memory["c"])
-    assert tx.update("c", "b", {"n": 1}) == 2
-    with pytest.raises(ConflictError):
-        tx.commit()
+    tx = memory.transaction()
+    memory.put("c", "b", {}, ttl=3600)
+    assert tx.get("c", "b") is not None
+    with engines_ahead(3601):
+        assert "b" not in memory["c"] and tx.update("c", "b", {"n": 1}) == 2
+        with pytest.raises(ConflictError):
+            tx.commit()
 
 
 def test_current_date_is_the_time_of_the_call(memory):

@@ -226,7 +226,7 @@ def test_a_failed_sync_rolls_an_edit_back(durable):
     c = db.create_collection("c")
     c.create_index("a.n")
     c.put("d", {"a": {"n": 1}})
-    with fault("sync", errno.EIO), pytest.raises(velocity.StorageError):
+    with fault("commit", errno.EIO), pytest.raises(velocity.StorageError):
         c.update("d", {"$inc": {"a.n": 1, "new.name": 1}})
     assert c.find_one({"a.n": 1}) == {"a": {"n": 1}} and c.find_one({"a.n": 2}) is None
     with pytest.raises(velocity.StorageError):

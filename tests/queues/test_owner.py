@@ -17,12 +17,14 @@ import pytest
 
 import velocity
 from support.access import GRANTS, issue_certificates
+from support.clocks import await_renewal, engines_ahead
 from support.cluster.deployment import environment_for
+from support.pauses import paused
 from support.processes.children import run_in_fork
 from support.processes.programs import Program
 from support.queues import BRIEF, HOUR, counted, outlives_lease
 from support.serving import Raw, send_wait
-from support.waiting import DEADLINE, accept, attempts, eventually, join, read_some, receive
+from support.waiting import DEADLINE, accept, eventually, join, read_some, receive
 from velocity.py.api.queue.calls import call_fields
 from velocity.py.api.queue.store import NOTHING, READY
 from velocity.py.wire.frames import CALL, Channel
@@ -103,16 +105,18 @@ def test_dropping_the_queue_and_stopping_the_server_end_waits(owner, tmp_path):
 
 
 WORKER = """
-import os, sys, time, velocity
-queue = velocity.from_url(sys.argv[1], timeout=180).queue("jobs", max_attempts=None)
+import os, sys, velocity
+from support.clocks import ManualClock, await_renewal
+from velocity.py.client.pool import Pool
+Pool.probe_clock = ManualClock()  # a probe would wait for the GIL
+queue = velocity.from_url(sys.argv[1], timeout=180).queue("jobs", lease=3600)
 print("ready", flush=True)
-for _ in sys.stdin:
-    lease, job = 0.15, None
-    queue.put("a", delay=0.01)
-    while job is None or not job.done():
-        job = queue.claim(wait=None, lease=(lease := 2 * lease))
-        time.sleep(1.5 * lease)
-    os.write(int(sys.argv[2]), b"!")
+sys.stdin.readline()
+queue.put("a", delay=0.01)
+job = queue.claim(wait=None)
+await_renewal(job)
+assert job.done()
+os.write(int(sys.argv[2]), b"!")
 """
 
 
@@ -124,12 +128,8 @@ def test_an_owner_that_holds_the_gil_serves_waits_claims_and_renewals(owner):
     with Program(command, env=environment_for(sys.executable), **pipes) as worker:
         assert worker.stdout.readline() == b"ready\n"
         poll = (ctypes.c_int * 2)(readable, select.POLLIN)  # a struct pollfd
-        for _ in attempts():  # after a stall of the machine, the worker's probe needs the GIL
-            LIBC.write(worker.stdin.fileno(), b"\n", 1)
-            was_served = LIBC.poll(poll, 1, 15_000) == 1
-            assert read_some(readable) == b"!"
-            if was_served:
-                break
+        LIBC.write(worker.stdin.fileno(), b"\n", 1)
+        assert LIBC.poll(poll, 1, 1000 * DEADLINE) == 1 and read_some(readable) == b"!"
         worker.communicate()
     os.close(readable)
     os.close(writable)
@@ -137,18 +137,48 @@ def test_an_owner_that_holds_the_gil_serves_waits_claims_and_renewals(owner):
 
 @pytest.mark.parametrize("connected", [False, True], ids=["embedded", "client"])
 def test_a_task_that_holds_the_gil_keeps_its_lease(owner, address, connected):
+    def renew_with_the_gil(job):
+        interval = sys.getswitchinterval()
+        sys.setswitchinterval(2 * DEADLINE)
+        try:
+            await_renewal(job, lambda seconds: LIBC.usleep(round(seconds * 1e6)))
+        finally:
+            sys.setswitchinterval(interval)
+
     with velocity.connect(address, timeout=DEADLINE) as client:
         queue = (client if connected else owner).queue("jobs")
-        assert outlives_lease(queue, lambda seconds: LIBC.usleep(round(seconds * 1e6))).done()
+        assert outlives_lease(queue, renew_with_the_gil).done()
+
+
+def test_a_renewal_after_a_third_of_the_lease_keeps_the_job_beyond_its_end(owner):
+    queue = owner.queue("jobs", lease=3 * HOUR)
+    kept, abandoned = queue.put_many(["a", "b"])
+    job, _ = queue.claim(), queue.claim(renew=False)
+    due = queue.get(kept).due
+    with engines_ahead(HOUR):
+        job._renewer.advance_clock(HOUR)
+        eventually(lambda: queue.get(kept).due > due)
+    with engines_ahead(3 * HOUR + 1):
+        assert [each.id for each in queue.claim_many(2)] == [abandoned] and job.done()
+
+
+def test_a_lock_counts_as_lost_while_no_renewal_succeeds(tmp_path):
+    with velocity.open(tmp_path / "data", sync_writes=True) as db, db.lock("a", lease=HOUR) as lock:
+        with paused("commit") as renewing:
+            lock._job._renewer.advance_clock(HOUR / 2)
+            assert renewing.wait(DEADLINE) and not lock.lost
+            lock._job._renewer.advance_clock(HOUR / 2)
+            assert lock.lost
+        eventually(lambda: not lock.lost)
 
 
 def test_renewals_continue_after_the_server_has_restarted(owner, tmp_path):
     servers = [velocity.serve(owner, f"unix:{tmp_path}/s")]
 
-    def restart_and_wait(seconds):
+    def restart_and_wait(job):
         servers.pop().close()
         servers.append(velocity.serve(owner, f"unix:{tmp_path}/s"))
-        assert queue.claim("none", wait=seconds) is None
+        await_renewal(job)
 
     with velocity.connect(f"unix:{tmp_path}/s", timeout=DEADLINE) as client:
         queue = client.queue("jobs")

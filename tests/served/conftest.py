@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 
 import velocity
+from support.clocks import ManualClock
 from support.waiting import DEADLINE
 from velocity.py.cli.web import queries
+from velocity.py.client.pool import Pool
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
@@ -26,3 +28,13 @@ def served(tmp_path):
         server = ThreadServer(db, Listener(address_of(address)).socket)
         yield address, db
         server.close()
+
+
+@pytest.fixture
+def probe_clock(monkeypatch):
+    """A connection probes its server only after this clock has advanced.
+
+    Otherwise any late reply starts a probe, which a server that holds the GIL cannot answer.
+    """
+    monkeypatch.setattr(Pool, "probe_clock", clock := ManualClock())
+    return clock

@@ -13,7 +13,7 @@ import pytest
 import velocity
 from support.access import issue_certificates
 from support.processes.children import run_in_fork
-from support.waiting import DEADLINE, eventually, repeat_until, wait_until_closed
+from support.waiting import DEADLINE, attempts, eventually, wait_until_closed
 from velocity.py.server import acceptor, rejections
 from velocity.py.server.deadline import bounded
 from velocity.py.server.sockets import Listener
@@ -64,10 +64,9 @@ def test_a_handshake_that_trickles_is_closed_at_the_deadline(tls, monkeypatch, c
         slow = served.open_socket()
         slow.sendall(b"\x16\x03\x01\x3f\xff")  # the header of a large TLS record
         with contextlib.suppress(ConnectionError):
-            for _ in repeat_until(lambda: "the handshake timed out" in caplog.text):
+            for _ in attempts(lambda: "the connection is still open"):
                 slow.sendall(b"\1")
                 time.sleep(0.02)
-            wait_until_closed(slow)
         eventually(lambda: "the handshake timed out" in caplog.text)
 
 

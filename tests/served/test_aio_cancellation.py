@@ -11,7 +11,7 @@ import pytest
 
 import velocity
 import velocity.aio
-from support.cluster.clusters import blocked_syncs
+from support.pauses import paused
 from support.waiting import DEADLINE, eventually, run_async, wait_until_set
 from velocity.py.runtime.runner import THREADS_MAX
 
@@ -32,7 +32,7 @@ def opened(request, tmp_path):
 
 async def interrupted(work, interrupt):
     """Run `work` as a task, and call `interrupt` with that task while its first claim commits."""
-    with blocked_syncs(".seg") as syncing:
+    with paused("commit") as syncing:
         task = asyncio.create_task(work)
         await asyncio.to_thread(wait_until_set, syncing)
         interrupt(task)

@@ -12,7 +12,7 @@ import pytest
 
 import velocity
 import velocity.aio
-from support.cluster.clusters import blocked_syncs
+from support.pauses import paused
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
 from support.random_tasks import compare_with_blocking_calls
@@ -230,7 +230,7 @@ def test_a_reply_may_take_longer_than_the_silence_and_outlast_close(local):
         connection, probes = probe_early(db)._pipeline.connection, threading.Semaphore(0)
         probe = connection.probe
         connection.probe = lambda: (probe(), probes.release())
-        with blocked_syncs(".seg"):
+        with paused("commit"):
             write = asyncio.create_task(c.put("b", {}))
             for _ in range(2):
                 assert await asyncio.to_thread(probes.acquire, timeout=DEADLINE)
@@ -277,7 +277,7 @@ def test_a_cancelled_task_gets_the_document_that_it_has_claimed(local):
     async def main():
         async with local.connect() as db:
             c = await db.collection("c")
-            with blocked_syncs(".seg") as syncing:
+            with paused("commit") as syncing:
                 task = asyncio.create_task(work(c))
                 await asyncio.to_thread(wait_until_set, syncing)
                 task.cancel()

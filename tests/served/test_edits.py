@@ -17,7 +17,6 @@ from support.same import same
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity._core.engine import RemoteNames
-from velocity.py.client import connection
 from velocity.py.server import guard, welcome
 from velocity.py.wire.frames import APPLY, ERROR
 
@@ -28,14 +27,7 @@ read, byte = ctypes.PyDLL(None).read, ctypes.create_string_buffer(1)
 print("done", flush=True)
 read(0, byte, 1)
 """
-DIE_IN_THE_SYNC = """
-import os, signal
-from velocity._core import engine
-def die(point, *_, c=db["c"]):
-    if point == "sync" and c["d"].version == 3:
-        os.kill(os.getpid(), signal.SIGKILL)
-engine.file_watch(die)
-"""
+DIE_IN_THE_COMMIT = 'from support.pauses import die_at; db.flush(); die_at("commit")'
 
 
 @pytest.fixture
@@ -139,9 +131,8 @@ def test_programs_are_validated(server, name):
 
 
 @pytest.fixture
-def shared(tmp_path, monkeypatch):
+def shared(tmp_path, probe_clock):
     """The owner of a shared directory, and this process's collection in it."""
-    monkeypatch.setattr(connection, "SILENCE", DEADLINE)  # a probe would wait for the GIL
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("d", {})')
         with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
@@ -180,7 +171,7 @@ def test_an_edit_that_the_owner_never_took_is_resent(shared):
 def test_an_edit_that_the_killed_owner_has_logged_is_not_resent(shared):
     owner, db = shared
     c = db["c"]
-    owner.do(DIE_IN_THE_SYNC)
+    owner.do(DIE_IN_THE_COMMIT)
     with pytest.raises(velocity.UnavailableError) as caught:
         c.update("d", INC)
     assert caught.value.outcome == "unknown" and c["d"] == {"a": {"n": 2}}

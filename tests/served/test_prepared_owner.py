@@ -10,7 +10,6 @@ import pytest
 import velocity
 from support.prepared_queries import QUEUE, claim_jobs, fill_queue, own_and_hold_gil, program
 from support.waiting import DEADLINE
-from velocity.py.client import connection
 
 pytestmark = pytest.mark.unsampled
 
@@ -37,8 +36,7 @@ def work_on(db):
 
 
 @pytest.mark.parametrize("sync", [False, True])
-def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, monkeypatch, sync):
-    monkeypatch.setattr(connection, "SILENCE", DEADLINE)  # a probe would wait for the GIL
+def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, probe_clock, sync):
     settings = {"sync_writes": sync, "timeout": DEADLINE}
     with program(own_and_hold_gil, str(tmp_path), settings) as owner:
         address = owner.stdout.readline().strip()

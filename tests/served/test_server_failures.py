@@ -251,9 +251,11 @@ def test_write_without_a_reply_may_have_been_applied(db, tmp_path):
     server.close()
 
 
-def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch):
+@pytest.mark.slow
+def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch, probe_clock):
     """Reads are retried on the next server. A write may still be applied."""
     monkeypatch.setattr(pool, "SILENCE", 3600)  # a shorter timeout does not wait for it
+    monkeypatch.setattr(pool, "ATTEMPT_MIN", 3)  # for the handshake with the healthy server
     with contextlib.closing(Links(tmp_path)) as links:
         for name in ("client", "a", "b"):
             links.add(name)
@@ -263,10 +265,12 @@ def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch
         ) as remote:
             users = remote["users"]
             links.cut(("client", "a"))
+            probe_clock.advance(1)
             assert users.count() == 1
             assert users.put("a", {}) == 2
             links.heal()
             links.cut(("client", "b"))
+            probe_clock.advance(1)
             with pytest.raises(UnavailableError) as lost:
                 users.put("b", {})
             assert lost.value.outcome == "unknown"
@@ -444,3 +448,14 @@ def test_silent_client_is_disconnected_and_others_are_served(db, tmp_path):
         assert len(remote["users"]) == 1  # a client that is idle between calls stays connected
         eventually(lambda: len(server._connections) == 1)
     server.close()
+
+
+def test_a_server_is_probed_only_once_time_has_passed(db, tmp_path, probe_clock):
+    server = serve(db, tmp_path / "s")
+    with velocity.connect(f"unix:{tmp_path}/s", timeout=DEADLINE) as remote:
+        connection, remote._backend.pool.timeout = remote._backend.pool._idle[-1], 0
+        server.close()
+        connection.check_alive()
+        probe_clock.advance(1)
+        with pytest.raises(UnavailableError):
+            connection.check_alive()

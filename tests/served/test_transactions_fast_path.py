@@ -20,7 +20,7 @@ from support.waiting import DEADLINE, eventually
 from velocity import ConflictError, PermissionDeniedError
 from velocity.py.api import database
 from velocity.py.backends import embedded
-from velocity.py.client import connection, remote
+from velocity.py.client import remote
 from velocity.py.client.fast_path import result_of
 from velocity.py.server import guard
 from velocity.py.wire.frames import CALL
@@ -34,14 +34,7 @@ read, byte = ctypes.PyDLL(None).read, ctypes.create_string_buffer(1)
 print("done", flush=True)
 read(0, byte, 1)
 """
-DIE_IN_THE_SYNC = """
-import os, signal
-from velocity._core import engine
-def die(point, *_, c=db["c"]):
-    if point == "sync" and c["a"].version == 2:  # not in an earlier sync of a background thread
-        os.kill(os.getpid(), signal.SIGKILL)
-engine.file_watch(die)
-"""
+DIE_IN_THE_COMMIT = 'from support.pauses import die_at; db.flush(); die_at("commit")'
 
 
 @pytest.fixture
@@ -155,9 +148,8 @@ def test_a_conflict_is_an_error_for_a_client_without_the_feature(serve):
 
 
 @pytest.fixture
-def shared(tmp_path, monkeypatch):
+def shared(tmp_path, probe_clock):
     """The owner of a shared directory, and this process's handle of it."""
-    monkeypatch.setattr(connection, "SILENCE", DEADLINE)  # a probe would wait for the GIL
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("a", {"n": 0})')
         owner.do('db.create_collection("d", {"fields": {"n": "float"}})')
@@ -210,7 +202,7 @@ def test_a_commit_that_the_owner_never_took_is_resent(shared):
 def test_a_commit_that_the_killed_owner_has_logged_is_not_resent(shared):
     owner, db = shared
     tx = incrementing(db)
-    owner.do(DIE_IN_THE_SYNC)
+    owner.do(DIE_IN_THE_COMMIT)
     with pytest.raises(velocity.UnavailableError) as caught:
         tx.commit()
     assert caught.value.outcome == "unknown"

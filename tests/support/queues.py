@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import select
 
-from support.waiting import DEADLINE, attempts, eventually
+from support.clocks import await_renewal
+from support.waiting import DEADLINE, eventually, repeat_until
 
 BRIEF, HOUR = 0.02, 3600  # seconds
 
@@ -25,19 +26,11 @@ def abandon(queue):
     return job
 
 
-def outlives_lease(queue, work=None):
-    """Put and claim a job, and return it held for an hour after `work(seconds)` has taken longer than
-    its lease. A stalled machine may lose any lease, so each further attempt has a longer one.
-    """
-    lease = 0.15
-    for _ in attempts(lambda: "every lease was lost"):
-        lease *= 2
-        id = queue.put(lease)
-        job = queue.claim(lease=lease)
-        if work is not None:
-            work(1.5 * lease)
-        elif other := queue.claim(wait=1.5 * lease):
-            other.done()
-        if job.extend(HOUR):
-            return job
-        eventually(lambda id=id: queue.cancel(id) or queue.get(id) is None)
+def outlives_lease(queue, renew=await_renewal):
+    """Put and claim a job, and return it once `renew(job)` has seen its lease extended."""
+    id = queue.put("renewed")
+    job = queue.claim(lease=HOUR)
+    due = queue.get(id).due
+    for _ in repeat_until(lambda: queue.get(id).due > due):  # the backend's clock may be coarse
+        renew(job)
+    return job

@@ -127,7 +127,7 @@ def test_rolled_back_write_restores_multikey_state(durable):
     jobs = db.create_collection("jobs")
     jobs.create_index("tags")
     jobs.put("a", {"tags": ["x", "y"]})
-    with fault("sync", errno.EIO), pytest.raises(StorageError):
+    with fault("commit", errno.EIO), pytest.raises(StorageError):
         jobs.update("a", {"tags": "z"})
     assert jobs.indexes[0].multikey
     assert [doc.id for doc in jobs.find({"tags": "y"})] == ["a"]

@@ -152,7 +152,8 @@ def test_index_is_rebuilt_after_a_failed_log_sync(persistent, builds):
     db = persistent.open()
     articles = fill(db)
     articles.search("word7")
-    with fault("sync", errno.EIO):
+    db.flush()
+    with fault("commit", errno.EIO):
         articles.put("late", {"title": "word7"})
         assert len(found(articles, "word7", limit=100)) == 21
     with pytest.raises(StorageError):

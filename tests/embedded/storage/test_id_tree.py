@@ -41,7 +41,7 @@ def test_drop_frees_the_id_tree(db):
 def test_id_tree_is_rebuilt_after_a_failed_sync(durable):
     db = durable.open(sync_writes=True)
     users = begin(db, 300)
-    with fault("sync", errno.EIO):
+    with fault("commit", errno.EIO):
         with pytest.raises(StorageError):
             users.put("new", {})
         with pytest.raises(StorageError):

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-from contextlib import nullcontext
 
 import pytest
 
 import velocity
+from support.clocks import engines_ahead
 from support.waiting import eventually, join
 from velocity import BatchOperation
 
@@ -76,12 +76,12 @@ def test_expiry_is_a_conflict_for_a_transaction_that_searched():
     with velocity.open() as db:
         sessions = db.create_collection("sessions")
         transaction = db.transaction()
-        sessions.put("brief", USERS, ttl=0.5)
+        sessions.put("brief", USERS, ttl=3600)
         transaction.put("sessions", "counted", {"count": transaction.count("sessions")})
-        counted = transaction.get("sessions", "counted")["count"]
-        eventually(lambda: sessions.change_count == 2)
-        with pytest.raises(velocity.ConflictError) if counted else nullcontext():
-            transaction.commit()
+        with engines_ahead(3601):
+            eventually(lambda: sessions.change_count == 2)
+            with pytest.raises(velocity.ConflictError):
+                transaction.commit()
 
 
 @pytest.mark.parametrize("name", ["update_where", "delete_where", "batch update", "$merge"])

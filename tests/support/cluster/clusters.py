@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import socket
-import threading
 from pathlib import Path
 
-from support.waiting import DEADLINE, accept, eventually, wait_until_set
+from support.waiting import DEADLINE, accept, eventually
 from velocity import ClusterConfig, Config, VelocityDB
-from velocity._core import engine
 
 ROOT = Path(__file__).parents[3]
 
@@ -28,24 +25,6 @@ def free_ports(count):
             accept(listener).close()
             ports.append(listener.getsockname()[1])
     return ports
-
-
-@contextlib.contextmanager
-def blocked_syncs(part):
-    """Block syncs of files whose path contains `part`. Yields an event that a blocked sync sets."""
-    waits, go = threading.Event(), threading.Event()
-
-    def watch(point, path, to, done, error):
-        if point == "sync" and part in path:
-            waits.set()
-            wait_until_set(go)
-
-    engine.file_watch(watch)
-    try:
-        yield waits
-    finally:
-        go.set()
-        engine.file_watch(None)
 
 
 class Cluster:

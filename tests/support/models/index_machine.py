@@ -174,7 +174,7 @@ class IndexMachine(RuleBasedStateMachine):
             return
         self.check_count()
         self.db.flush()
-        with fault("sync", errno.EIO):
+        with fault("commit", errno.EIO):
             with pytest.raises(StorageError):
                 self.apply(deleted, pairs)
         self.indexes_hold_what_documents_say()

@@ -14,8 +14,8 @@ import pytest
 
 import velocity
 import velocity.aio
-from support.cluster.clusters import blocked_syncs
 from support.faults import fault
+from support.pauses import paused
 from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, uses_thread, without_thread
 from support.waiting import attempts, eventually, repeat_until, run_async
@@ -222,7 +222,7 @@ def test_a_cancelled_task_gets_the_document_that_it_has_claimed(run):
             claimed.append(await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, "n"))
             await asyncio.Event().wait()
 
-        with blocked_syncs(".seg"):
+        with paused("commit"):
             task = asyncio.create_task(work())
             await until_claimed(jobs)
             for _ in range(2):
@@ -255,7 +255,7 @@ def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
             await asyncio.sleep(0)
             blocked.__exit__(None, None, None)
 
-        blocked = blocked_syncs(".seg")
+        blocked = paused("commit")
         async with asyncio.timeout(None) as limit:
             blocked.__enter__()
             expiring = asyncio.create_task(expire(limit))

@@ -132,3 +132,18 @@ def test_trimmed_segment_is_still_observed(disk, tmp_path):
     with velocity.open(tmp_path / "killed") as killed:
         assert contents(killed["users"]) == contents(users)
     db.close()
+
+
+def test_only_the_sync_of_new_writes_passes_the_commit_point(tmp_path):
+    with velocity.open(tmp_path / "data", sync_writes=True) as db:
+        users, points = db.create_collection("users"), []
+        engine.file_watch(lambda point, *_: points.append((point, len(users))), "commit")
+        users.put("a", {})
+        db.flush()
+        db.compact()
+        engine.file_watch(None)
+        assert points == [("commit", 1)]
+        with fault("compaction", errno.EIO), pytest.raises(StorageError, match="compact the log"):
+            db.compact()
+    with pytest.raises(ValueError, match="invalid point"):
+        engine.file_watch(print, "comit")

@@ -18,6 +18,7 @@ from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
 from velocity._core.limits import is_limited
+from velocity._core.waiting import steady_clock
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
@@ -81,6 +82,7 @@ class Pool:
 
     directory: str | None = None  # the absolute path of a data directory that this process shares
     waits_for_start = True  # whether an address at which nothing listens is tried again
+    probe_clock: Callable[[], float] = steady_clock  # tests replace it
 
     def __init__(
         self,
@@ -298,7 +300,8 @@ class Pool:
         connected = connected_to(address, min(timeout, SILENCE_MAX))
         if self._tls is not None:
             connected = self._tls.wrap_socket(connected, server_hostname=address.host)
-        connection = Connection(connected, address.text, partial(self._probe, address))
+        probe = partial(self._probe, address, self.probe_clock())
+        connection = Connection(connected, address.text, probe)
         try:
             try:
                 connection.send(0, HELLO, hello(self._name, self.timeout, self._token))
@@ -316,8 +319,10 @@ class Pool:
             raise
         return connection
 
-    def _probe(self, address: Address) -> None:
+    def _probe(self, address: Address, connected_at: float) -> None:
         """Raise UnavailableError if the server at this address no longer responds."""
+        if self.probe_clock() == connected_at:  # the handshake is as recent as a probe would be
+            return
         try:
             self._connect(time.monotonic() + self.timeout, address).close()
         except UnavailableError:
