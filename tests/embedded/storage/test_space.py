@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import random
+import time
+from functools import partial
 
 import pytest
 
 import velocity
-from support.waiting import eventually
+from support.pauses import paused
+from support.waiting import attempts, eventually, wait_until_set
 
 pytestmark = pytest.mark.needs("directory", "unshared")
 
@@ -23,6 +26,19 @@ def disk(directory, pattern="*"):
         except FileNotFoundError:  # compaction removed it first
             continue
     return total
+
+
+def wait_for_space(db, directory, usage, limit):
+    """Wait until usage() is within the limit. The failure shows the state of compaction."""
+
+    def state():
+        files = {path.name: disk(directory, path.name) for path in sorted(directory.iterdir())}
+        return f"{usage()} bytes exceed {limit:.0f}\n{files}\n{db.stats()}\n{db.health().checks}"
+
+    for _ in attempts(state):
+        if usage() <= limit:
+            return
+        time.sleep(0.01)
 
 
 def fields(n, revision):
@@ -44,14 +60,28 @@ def test_disk_usage_tracks_live_data(durable, order):
     assert live > 2_000_000
     # Wherever the last pass fell, at most a quarter of the log is garbage. The runs may hold the
     # keydir, which is a fifth of the live bytes, up to three times.
-    eventually(lambda: disk(durable.path, "*.seg") <= 1.4 * live)
-    eventually(lambda: disk(durable.path) - disk(durable.path, "*.seg") <= 0.6 * live)
+    total, log = partial(disk, durable.path), partial(disk, durable.path, "*.seg")
+    wait_for_space(db, durable.path, log, 1.4 * live)
+    wait_for_space(db, durable.path, lambda: total() - log(), 0.6 * live)
     users.delete_many([f"u{n}" for n in range(COUNT) if n % 10])
     live = db.stats().live_bytes
     assert live < 400_000
-    eventually(lambda: disk(durable.path) <= 1.6 * live + 65_536)
+    wait_for_space(db, durable.path, total, 1.6 * live + 65_536)
     db = durable.reopen()
     assert len(db["users"]) == COUNT // 10
+
+
+@pytest.mark.slow
+def test_documents_that_are_deleted_during_a_pass_are_reclaimed(durable):
+    db = durable.open(flush_interval=0.01)
+    users = db.create_collection("users")
+    users.put_many((f"u{n}", fields(n, 0)) for n in range(COUNT))
+    with paused("compaction") as compacting:
+        users.put_many((f"u{n}", fields(n, 1)) for n in range(COUNT))
+        wait_until_set(compacting)
+        users.delete_many([f"u{n}" for n in range(COUNT) if n % 10])
+    limit = 1.6 * db.stats().live_bytes + 65_536
+    wait_for_space(db, durable.path, partial(disk, durable.path), limit)
 
 
 def test_compact_compresses_a_log_without_garbage(durable, small_segments):
