@@ -9,8 +9,8 @@
  * that tests can model the disk's contents after a crash. When disabled, both features together
  * cost one relaxed load.
  *
- * Pause points are named steps of the engine, which can fail and be observed like a call. Unlike the
- * next call of some kind, a step is the same whichever thread performs it.
+ * Pause points are named steps of the engine, which can fail and be observed like a call. Unlike
+ * the next call of some kind, a step is the same whichever thread performs it.
  *
  * Thread-safe: the fault table and the observer are atomic.
  */
