@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import faulthandler
 import gc
 import os
@@ -84,16 +83,6 @@ def pytest_report_header(config):
     return f"crash states: {config.option.crash_states}, --crash-seed={config.option.crash_seed}"
 
 
-def import_numpy_unwatched():
-    """Import numpy with LeakSanitizer disabled (`make asan`), because the import leaks."""
-    process = ctypes.CDLL(None)
-    if hasattr(process, "__lsan_disable"):
-        process.__lsan_disable()
-        import numpy  # noqa: F401
-
-        process.__lsan_enable()
-
-
 def pytest_collectstart():
     gc.freeze()  # as below, while the tests are still being collected
 
@@ -115,7 +104,6 @@ def import_deferred_modules():
 def pytest_configure(config):
     if SEED != DEFAULT_SEED:
         config.option.hypothesis_seed = SEED
-    import_numpy_unwatched()
     import_deferred_modules()
     root = os.environ.get("VELOCITY_TEST_ROOT")
     if root is None and os.path.isdir(MEMORY_ROOT) and os.access(MEMORY_ROOT, os.W_OK):

@@ -69,6 +69,7 @@ fi
 CC=$compiler make --no-print-directory -C "$copy" VENV="$venv" --old-file="$venv/.base" build
 
 cd "$copy"
+[ "$kind" != asan ] || cp tools/lsan_imports.py sitecustomize.py
 [ "$kind" != freethreaded ] || export PYTHON_GIL=0  # even if an imported extension requires the GIL
 export PYTHONPATH=$copy
 if [ ${#preload[@]} -gt 0 ]; then

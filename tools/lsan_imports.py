@@ -1,0 +1,30 @@
+"""The sitecustomize module of `make asan`: it ignores leaks while other packages' extensions load.
+
+Many of them leak Python objects then. Their stacks end in the interpreter, so a suppression
+could not tell them from ours.
+"""
+
+from collections.abc import Callable
+from importlib.machinery import ExtensionFileLoader
+
+
+def unwatched(method: Callable[..., object]) -> Callable[..., object]:
+    def load(loader: ExtensionFileLoader, argument: object) -> object:
+        if "site-packages" not in loader.path:
+            return method(loader, argument)
+        import ctypes
+
+        process = ctypes.CDLL(None)
+        if not hasattr(process, "__lsan_disable"):  # a child with its own LD_PRELOAD
+            return method(loader, argument)
+        process.__lsan_disable()
+        try:
+            return method(loader, argument)
+        finally:
+            process.__lsan_enable()
+
+    return load
+
+
+ExtensionFileLoader.create_module = unwatched(ExtensionFileLoader.create_module)
+ExtensionFileLoader.exec_module = unwatched(ExtensionFileLoader.exec_module)
