@@ -22,7 +22,6 @@ def generated_trace(directory, count):
     return path
 
 
-@pytest.mark.unsampled
 @pytest.mark.parametrize(
     ("transport", "jobs", "workers", "restarts"),
     [

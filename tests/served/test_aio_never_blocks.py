@@ -31,8 +31,6 @@ CLIENTS = "unix", "tcp", "tls", "shared"
 QUICK = "memory-only", "tcp"
 EXPECTED = 0.2  # seconds of patience with a call that is known to block
 
-pytestmark = pytest.mark.unsampled
-
 
 class Way(NamedTuple):
     name: str
