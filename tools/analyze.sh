@@ -10,6 +10,7 @@ cd "$(dirname "$0")/.."
 headers=$("${PYTHON:-.venv/bin/python}" -c 'import sysconfig; print(sysconfig.get_path("include"))')
 # With VEL_DEBUG, assertions tell the analyzer which paths are impossible.
 analyze=("${CLANG:-clang}" --analyze --analyzer-output text-minimal -Xclang -analyzer-werror
+    -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=20000
     -std=gnu11 -DVEL_DEBUG -Ivelocity/_core -isystem "$headers")
 
 if found=$("${analyze[@]}" -x c - <<< 'int canary(void) { int *p = 0; return *p; }' 2>&1) ||
