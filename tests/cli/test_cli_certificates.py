@@ -183,6 +183,7 @@ def write_foreign_ca(directory, key, key_id, encryption):
     return name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tool", TOOLS)
 @pytest.mark.parametrize("key_id", [b"custom", None])
 def test_a_foreign_ca_keeps_its_name_and_key_id(tool, key_id, tmp_path, capsys):

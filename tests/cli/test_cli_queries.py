@@ -93,6 +93,7 @@ def test_bad_input(data, capsys, monkeypatch, arguments, message):
     assert out == "" and err.count("\n") == 1 and message in err
 
 
+@pytest.mark.slow
 def test_tables_on_a_terminal(data):
     code, text = on_terminal("find", "users", "--sort", "n", "--limit", "2")
     assert code == 0

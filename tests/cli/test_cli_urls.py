@@ -50,6 +50,7 @@ def exit_code(words):
         return end.code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", MISPLACED)
 def test_errors_do_not_show_a_password(line, capsys):
     for url in URLS:

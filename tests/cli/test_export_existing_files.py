@@ -162,6 +162,7 @@ def test_a_locked_database_is_reported(lock, monkeypatch):
     assert rows("users")[0] == ("a", "Old", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("handler", "code"), [("SIG_IGN", 1), ("SIG_DFL", -signal.SIGXFSZ)])
 def test_a_write_error_or_kill_during_the_commit_changes_no_table(handler, code):
     connect(f"{TABLES} CREATE TABLE large AS SELECT zeroblob(1000000)").close()
@@ -180,6 +181,7 @@ sys.exit(main("export -d db users notes -o {APP}".split()))
     assert export() == (0, "") and rows("pragma_integrity_check") == [("ok",)]
 
 
+@pytest.mark.slow
 def test_concurrent_exports_to_a_new_file_keep_both_tables():
     command = [sys.executable, "-m", "velocity", "export", "-d", "db", "-o", APP]
     with Program([*command, "users"]) as first, Program([*command, "notes"]) as second:

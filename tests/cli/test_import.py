@@ -301,6 +301,7 @@ def run_and_signal(tmp_path, signal, *arguments):
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
 
 
+@pytest.mark.slow
 def test_a_killed_import_can_be_repeated(tmp_path, load, stored, capsys):
     file = tmp_path / "lines"
     file.write_text("".join(f'{{"n": {n}}}\n' for n in range(5000)))
@@ -336,6 +337,7 @@ def test_terminated_import_reports_how_to_resume(tmp_path):
     assert len(done.stderr.splitlines()) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("signal", [1, 2, 15])
 def test_terminated_export_leaves_no_file(signal, tmp_path, load):
     assert load("".join(f'{{"n": {n}}}\n' for n in range(4000)), "-c", "logs", "--auto-id")[0] == 0

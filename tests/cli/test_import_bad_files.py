@@ -22,6 +22,8 @@ from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.json_text import from_plain
 from velocity.py.cli.formats import ReadOptions, read
 
+pytestmark = pytest.mark.slow
+
 for library in ("bson", "msgpack", "openpyxl", "ruamel.yaml"):
     pytest.importorskip(library)
 pa = pytest.importorskip("pyarrow")
@@ -141,7 +143,6 @@ sys.exit(main(sys.argv[1:]))
 """
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="requires RLIMIT_AS and /proc")
 @pytest.mark.parametrize("name", BOMBS)
 def test_limit_is_reported_before_memory_runs_out(name, tmp_path):

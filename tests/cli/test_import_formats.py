@@ -499,6 +499,7 @@ def test_nul_bytes_in_the_header_are_rejected(load):
     assert "not a text file" in load(bytes(600), "--auto-id", name="data.csv")[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["", ".gz", ".bz2", ".xz", ".zst"])
 @pytest.mark.parametrize("name", ["c.jsonl", "c.csv", "c.xlsx", "c.parquet", "c.sqlite"])
 def test_export_format_follows_the_file_extension(name, ending, tmp_path, load):
@@ -740,6 +741,7 @@ def copied(tmp_path, capsys):
     return copied
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "format", ["json", "msgpack", "bson", "csv", "tsv", "xlsx", "sqlite", "parquet", "arrow"]
 )

@@ -132,6 +132,7 @@ AMBIGUOUS = {  # the file, a part of the error, the options that settle it, and 
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", AMBIGUOUS)
 def test_ambiguous_file_is_rejected_before_writing(what, load):
     content, error, options, first = AMBIGUOUS[what]
@@ -203,6 +204,7 @@ def test_layout_decisions_are_reported(content, load):
     assert REPORTED[content] in outcome.messages
 
 
+@pytest.mark.slow
 def test_doubtful_rows_are_reported(load):
     assert "line 3: the row has fewer cells" in load("a,b,c\n1,2,3\n4,5").messages
     assert "line 2: a quoted cell spans lines" in load('a,b\n1,"x\n2,y"\n').messages
@@ -234,6 +236,7 @@ def file_of(rows, format):
     return file.getvalue()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["csv", "xlsx"])
 def test_layout_guesses_can_be_turned_off(format, load):
     content, name = file_of(SHEET, format), f"file.{format}"
@@ -295,6 +298,7 @@ TYPED = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["csv", "xlsx", "json"])
 def test_types_and_nulls_apply_to_every_format(format, load):
     rows = [list(TEXTS), list(TEXTS.values())]

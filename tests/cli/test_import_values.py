@@ -69,6 +69,7 @@ def test_nested_nanoseconds_are_reported(int96, load):
     assert "column 'in.all" in notes and "nanoseconds" in notes and "whole" not in notes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["parquet", "arrow", "stream"])
 def test_pandas_range_index(format, load):
     pandas = pytest.importorskip("pandas")

@@ -54,6 +54,7 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_limited_clients_multiplex_within_their_roles(cluster, node):
     client = cluster.connect("reporter", node)

@@ -39,6 +39,7 @@ def options_of(made, name):
     return ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key]
 
 
+@pytest.mark.slow
 def test_cluster_commands_list_add_and_remove_nodes(tmp_path, certificates, capsys):
     one, two = (f"127.0.0.1:{port}" for port in free_ports(2))
     arguments = [

@@ -27,6 +27,8 @@ from velocity.py.colonyos import (
 )
 from velocity.py.colonyos.storage.collections import LAYOUTS
 
+pytestmark = pytest.mark.slow
+
 COUNT = 30
 
 

@@ -12,6 +12,8 @@ from support.cluster.clusters import Cluster
 from support.waiting import eventually
 from velocity.py.cli import main
 
+pytestmark = pytest.mark.slow
+
 LEVELS = ["strong", "quorum", "eventual"]
 
 

@@ -125,6 +125,7 @@ def test_closed_part_of_a_filter(filter, part):
     assert closed_part(filter) == (filter if part is None else part)
 
 
+@pytest.mark.slow
 def test_contended_pipeline_updates_are_all_applied(handles):
     handles[0].put("counter", {"n": 0})
     versions = on_all(handles, 3, lambda c, _: [c.update("counter", ADD_ONE) for _ in range(8)])
@@ -132,6 +133,7 @@ def test_contended_pipeline_updates_are_all_applied(handles):
     assert handles[1]["counter"]["n"] == 72
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("filter", [{}, {"$expr": {"$gte": ["$n", 0]}}], ids=["closed", "open"])
 def test_concurrent_upserts_insert_once(handles, filter):
     def upsert(collection, number):
@@ -146,6 +148,7 @@ def test_concurrent_upserts_insert_once(handles, filter):
     assert sorted((d["key"], d["n"]) for d in handles[2].scan()) == [(key, 6) for key in range(4)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tie", [1, 20, 900], ids=["distinct", "small ties", "one tie"])
 def test_contended_claims_keep_the_order_and_rarely_retry(cluster, handles, tie):
     handles[0].create_index(["state", "rank"])
@@ -217,6 +220,7 @@ def test_write_includes_a_match_that_arrives_during_its_evaluation(cluster, hand
         assert sees_it(handles[0])
 
 
+@pytest.mark.slow
 def test_effects_may_be_larger_than_an_entry(cluster, handles):
     handles[0].put_many((f"j{n}", {"n": n}) for n in range(10))
     handles[0].create_index("n", unique=True)
@@ -244,6 +248,7 @@ def test_writes_work_before_all_nodes_support_protocol_version_2(tmp_path):
         cluster.agree()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("through", ["node", "client"])
 def test_write_beyond_max_memory_is_refused_and_deletes_still_work(tmp_path, through):
     settings = {"storage_mode": "memory-first", "max_memory": "4MiB", "timeout": DEADLINE}

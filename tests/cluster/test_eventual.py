@@ -94,6 +94,7 @@ def test_isolated_node_keeps_accepting_writes(cluster):
     converged(cluster, {"a": {"n": 1}, "b": {"n": 2}})
 
 
+@pytest.mark.slow
 def test_replication_continues_after_the_change_feed_overflows(tmp_path):
     with Cluster(tmp_path, 2, timeout=60) as cluster:
         one = cluster.nodes["n1"]
@@ -237,6 +238,7 @@ def test_unindexable_document_does_not_stop_a_node(cluster):
         assert db["logs"].find_one({"s": "x" * 2000}).id == "long"
 
 
+@pytest.mark.slow
 def test_nothing_is_lost_when_all_processes_are_killed(tmp_path):
     with Nodes(tmp_path) as nodes:
         nodes.start_all()

@@ -68,6 +68,7 @@ def test_nodes_join_and_leave_under_load(tmp_path):
             cluster.start(left)
 
 
+@pytest.mark.slow
 def test_node_rejoins_after_all_its_known_peers_were_replaced(tmp_path):
     with Cluster(tmp_path, timeout=60) as cluster:
         one = cluster.nodes["n1"]

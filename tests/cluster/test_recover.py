@@ -90,6 +90,7 @@ def cluster(stopped, tmp_path):
     cluster.__exit__()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["n1", "n4"], ids=["voter", "learner"])
 def test_survivor_becomes_a_cluster_that_its_peers_can_join(cluster, tmp_path, capsys, name):
     assert main(["cluster", "recover", "-d", str(tmp_path / name), "--json"]) == 0
@@ -197,6 +198,7 @@ def recover_until(directory, syncs):
     return bool(outcome)
 
 
+@pytest.mark.slow
 def test_recovery_that_is_killed_can_be_repeated(stopped, tmp_path):
     for syncs in itertools.count(1):
         directory = shutil.copytree(stopped / "n1", tmp_path / str(syncs))

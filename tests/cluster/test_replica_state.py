@@ -216,6 +216,7 @@ def crash_images(crashing, log):
     return images
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", [2, 5, 6, 7, 8], ids="catalog evolve expiry index clear".split())
 def test_a_crash_within_an_entry_leads_to_the_same_state(follower, end):
     one, crashing = follower("one"), follower("crashing", flush_interval=600)
@@ -231,6 +232,7 @@ def test_a_crash_within_an_entry_leads_to_the_same_state(follower, end):
         restarted.close()
 
 
+@pytest.mark.slow
 def test_a_stream_resumes_after_any_event(follower):
     one = follower("one")
     one.apply(
@@ -356,6 +358,7 @@ def test_invalid_calls_in_the_log_are_rejected_without_default(tmp_path, version
         assert follower.replies[-1] == 2 and not converted
 
 
+@pytest.mark.slow
 def test_write_in_parts_is_applied_after_a_full_disk(tmp_path):
     """The disk has space to delete the parts, but not for the write."""
     puts = [["put", ["jobs", 3], id, None, None, {"x": bytes(12 << 20)}] for id in "ab"]

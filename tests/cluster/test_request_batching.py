@@ -120,6 +120,7 @@ def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
             stopped.result(DEADLINE)
 
 
+@pytest.mark.slow
 def test_stopping_server_completes_calls_in_flight(cluster):
     """Calls that it has not started go to the next server. No write is duplicated or lost."""
     made = [0] * THREADS

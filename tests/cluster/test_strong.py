@@ -24,6 +24,7 @@ def cluster(tmp_path):
         yield cluster
 
 
+@pytest.mark.slow
 def test_a_node_keeps_a_bounded_number_of_handles_for_its_clients(tmp_path):
     with Cluster(tmp_path, 1) as cluster, velocity.connect(cluster.addresses["n1"]) as client:
         for number in range(300):
@@ -143,6 +144,7 @@ def test_each_job_is_claimed_once(cluster):
     assert sorted(taken) == sorted(f"j{n}" for n in range(60))
 
 
+@pytest.mark.slow
 def test_lagging_node_catches_up_from_a_snapshot(tmp_path, monkeypatch):
     monkeypatch.setattr(node, "RETAINED_ENTRIES", 20)
     with Cluster(tmp_path) as cluster:
@@ -189,6 +191,7 @@ def test_local_collections_stay_local(cluster):
         )
 
 
+@pytest.mark.slow
 def test_only_local_reads_succeed_without_a_majority(cluster):
     names = list(cluster.nodes)
     one = cluster.nodes[names[0]]
@@ -286,6 +289,7 @@ def test_node_rejects_garbage_and_keeps_serving(cluster):
     assert cluster.nodes["n1"].create_collection("c", consistency="strong").put("a", {}) == 1
 
 
+@pytest.mark.slow
 def test_nothing_is_lost_when_processes_are_killed(tmp_path):
     """Every acknowledged increment is applied once, whether one node is killed or all are."""
     with counted(tmp_path) as (nodes, counting):

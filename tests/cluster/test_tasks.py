@@ -34,6 +34,7 @@ async def opened(cluster, client):
         yield db, own
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("client", [False, True], ids=["embedded", "client"])
 def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
     async def work(jobs, id):

@@ -105,6 +105,7 @@ def run_round(nodes, ledger, seed, calls):
         run_calls(nodes, ledger, seed, 10, without=["compact"])
 
 
+@pytest.mark.slow
 def test_replicas_stay_equal(tmp_path):
     with UnequalNodes(tmp_path) as nodes:
         ledger = begin(nodes)

@@ -44,7 +44,7 @@ def compare(store, seed, rounds):
                 assert state(db) == state(reference), where
 
 
-@pytest.mark.unsampled
+@pytest.mark.slow
 def test_a_short_run_agrees_with_the_embedded_engine(scratch):
     compare(scratch, 0, ROUNDS)
 

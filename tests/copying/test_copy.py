@@ -269,6 +269,7 @@ def test_verification_finds_a_difference_on_any_page(target, id, monkeypatch):
         assert report == velocity.CopyReport(["a"], 100, 1, int(id == "100"))
 
 
+@pytest.mark.slow
 def test_documents_at_the_limits(target):
     deep = {}
     for _ in range(126):

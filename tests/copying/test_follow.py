@@ -80,6 +80,7 @@ def test_it_catches_up_with_a_document_that_changes_during_every_write(source, t
     assert rounds == [True] * 3 and contents(target) == contents(source)
 
 
+@pytest.mark.slow
 def test_a_read_only_source_is_current_when_the_copy_has_caught_up(target, tmp_path, monkeypatch):
     monkeypatch.setattr(read_only, "_follow", lambda reference: None)  # a stalled thread
 
@@ -107,6 +108,7 @@ def test_followed_changes_do_not_prevent_resuming(source, target):
     assert velocity.copy(source, target).deleted == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_changes_between_all_steps(source, target, seed, monkeypatch):
     for module, name, value in [

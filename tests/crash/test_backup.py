@@ -53,6 +53,7 @@ def check_snapshot(db):
     return last
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mode", "sync"), [("memory-only", False), ("memory-first", False), ("persistent", True)]
 )
@@ -147,6 +148,7 @@ def run_and_kill(code, *arguments, after):
     return not rest
 
 
+@pytest.mark.slow
 def test_killed_backup_keeps_the_previous_file(tmp_path):
     file, chance = tmp_path / "a.vdb", random.Random(1)
     for _ in range(8):

@@ -88,6 +88,7 @@ def test_intact_directory_verifies_and_opens(sound):
     assert damaged(sound, lambda copy: None)[:2] == ("sound", True)
 
 
+@pytest.mark.slow
 def test_bit_flips_in_segments(sound):
     """verify detects every flip. Open fails, a read fails, or the bit was in a dead record."""
     chance = random.Random("flips")
@@ -104,6 +105,7 @@ def test_bit_flips_in_segments(sound):
     assert "refused" in results or "read errors" in results
 
 
+@pytest.mark.slow
 def test_bit_flips_in_segment_headers(sound):
     """The fields that identify a segment are checked. Padding and an old watermark are not."""
     for segment in segments(sound[1]):
@@ -115,6 +117,7 @@ def test_bit_flips_in_segment_headers(sound):
                 assert (result, intact) == ("refused", False), (segment.name, place)
 
 
+@pytest.mark.slow
 def test_bit_flips_in_runs_and_the_manifest(sound):
     chance = random.Random("other flips")
     for path in sorted(sound[1].iterdir()):

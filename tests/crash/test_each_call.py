@@ -59,6 +59,7 @@ def make_run(root, mode, sync, seed, fault, where, chance):
     return run.fired
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # --crash-calls=all has no time limit
 @pytest.mark.parametrize("sync", [False, True], ids=["async", "sync"])
 @pytest.mark.parametrize("mode", DURABLE)

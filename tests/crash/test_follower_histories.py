@@ -23,6 +23,7 @@ def segments_of_a_few_windows():
     engine.segment_size_set(0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4), indirect=True)
 def test_reader_observes_a_random_history_in_order(seed, tmp_path, segments_of_a_few_windows):
     rng, directory = random.Random(seed), tmp_path / "data"

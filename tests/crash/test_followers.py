@@ -14,6 +14,8 @@ import velocity
 from support.processes.owner import Owner
 from support.waiting import repeat_until
 
+pytestmark = pytest.mark.slow
+
 DOCUMENTS = 50
 
 # Each round writes all documents in the same order. Every 20th replaces a collection.

@@ -55,6 +55,7 @@ def small_segments():
     engine.segment_size_set(0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", [1, 20])
 @pytest.mark.parametrize(
     ("mode", "sync"), [("memory-first", False), ("persistent", True), ("hybrid", False)]

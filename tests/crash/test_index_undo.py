@@ -114,6 +114,7 @@ def test_full_disk_rolls_back_index_entries(durable):
     check_indexes(users, documents)
 
 
+@pytest.mark.slow
 def test_memory_limit_rolls_back_index_entries():
     users = indexed(velocity.open(max_memory=LITTLE))
     documents = dict(BEFORE)

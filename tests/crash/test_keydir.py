@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import threading
 
+import pytest
+
 import velocity
 from support.crash.files import image
 from support.faults import fault
@@ -126,6 +128,7 @@ def test_recovery_replays_the_log_tail(durable):
     Store(durable.mode, crashed).verify()
 
 
+@pytest.mark.slow
 def test_recovery_loads_only_changed_partitions(tmp_path):
     """The number of unchanged documents does not matter."""
     store = Store("persistent", tmp_path / "data")
@@ -175,6 +178,7 @@ def test_crash_during_compaction_leaves_a_usable_run_manifest(durable, small_seg
     assert not removed, "the runs were rebuilt from the log"
 
 
+@pytest.mark.slow
 def test_replacing_compressed_documents_triggers_an_early_checkpoint(persistent):
     """Recovery would decompress a block for each replaced document.
 

@@ -20,6 +20,8 @@ from support.processes.worker import FLUSHED, THREAD_SHIFT
 from support.store import Store, contents
 from support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 MODES = [(mode, sync) for mode in DURABLE for sync in (False, True)]
 
 

@@ -14,6 +14,7 @@ from support.processes.children import spawn
 from support.store import Store, contents
 
 
+@pytest.mark.slow
 def test_create_and_drop_collection_survive_a_kill(durable):
     """Create and drop are durable when they return, in every mode."""
     chance = random.Random(f"catalog {durable.mode}")

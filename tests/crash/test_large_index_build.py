@@ -11,6 +11,8 @@ from support.held import Held
 from velocity import UniqueError
 from velocity._core import engine
 
+pytestmark = pytest.mark.slow
+
 CACHE = 0.25  # MB
 MANY = 36_000  # documents: more than one readahead batch
 

@@ -101,6 +101,7 @@ class Workload:
         self.check_queries()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mask", [2**64 - 1, 0xFFF8 << 48 | 1], ids=["hashes", "collisions"])
 def test_random_workload_matches_the_model(persistent, write_buffer_size, mask):
     engine.hash_mask_set(mask)
@@ -122,6 +123,7 @@ def test_random_workload_matches_the_model(persistent, write_buffer_size, mask):
         engine.hash_mask_set(2**64 - 1)
 
 
+@pytest.mark.slow
 def test_many_indexes_share_one_write_buffer(persistent):
     """There are more trees than a reader sorts into the memtable one at a time."""
     with small(persistent) as db:
@@ -131,6 +133,7 @@ def test_many_indexes_share_one_write_buffer(persistent):
             workload.check_queries()
 
 
+@pytest.mark.slow
 def test_memory_stays_bounded_throughout(bounded):
     """Without eviction, these documents would take 6 MB."""
     chance, most = random.Random(2), 0
@@ -192,6 +195,7 @@ def test_write_buffer_stays_readable_when_its_flush_fails(persistent):
             run.rmdir()
 
 
+@pytest.mark.slow
 def test_blind_writes_roll_back_when_sync_fails(persistent, write_buffer_size):
     db = small(persistent, sync_writes=True)
     workload = Workload(db, 4)

@@ -55,6 +55,7 @@ def filled(bounded):
     return bounded
 
 
+@pytest.mark.slow
 def test_written_partitions_are_evicted(bounded):
     """Eviction does not require reopening the database."""
     with bounded.open(cache_size=CACHE) as db:
@@ -76,6 +77,7 @@ def test_read_partitions_are_evicted(filled):
         wait_for_eviction(db)
 
 
+@pytest.mark.slow
 def test_writes_to_evicted_partitions_match_the_model(filled):
     """The documents are evicted, cached, or each of these at different times."""
     chance = random.Random(5)
@@ -99,6 +101,7 @@ def test_writes_to_evicted_partitions_match_the_model(filled):
         filled.verify()
 
 
+@pytest.mark.slow
 def test_readers_and_writers_miss_nothing(filled):
     """Partitions are loaded and evicted throughout."""
     with filled.open(cache_size=CACHE) as db:

@@ -22,6 +22,7 @@ STEPS = 60
 BACKGROUND = 3  # every third run has a flusher that syncs continuously
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # the duration depends on the number of states
 @pytest.mark.parametrize(
     ("mode", "sync"), SETUPS, ids=lambda v: v if isinstance(v, str) else ("sync" if v else "async")

@@ -11,6 +11,8 @@ from support.crash.files import image, segments
 from support.store import Store, contents
 from support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 SIZE = 4_000  # bytes of a document
 
 
@@ -113,7 +115,6 @@ def test_compaction_with_a_preallocated_segment(durable, prepared):
     assert contents(durable.open()["data"]).keys() == {f"d{n}" for n in range(3_800)}
 
 
-@pytest.mark.slow
 def test_crash_at_any_time_loses_nothing(durable):
     """Take crash images while segments are started, preallocated and compacted."""
     db = durable.open(flush_interval=0.005)

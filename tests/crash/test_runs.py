@@ -258,6 +258,7 @@ def damages(path):
         yield f"page {page}", lambda to, place=place: flip(to / first.name, place, place % 8)
 
 
+@pytest.mark.slow
 def test_corrupt_runs_are_rebuilt_without_data_loss(durable):
     with durable.open() as db:
         list(fill(db, 1200))

@@ -37,6 +37,7 @@ def pages_with(*languages):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", pages_with("python", "console"))
 @pytest.mark.filterwarnings("error::velocity.UsageWarning")
 def test_examples_run_twice(page, tmp_path, monkeypatch):

@@ -13,6 +13,7 @@ from support.waiting import DEADLINE
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 @pytest.mark.races("examples/cluster")
 def test_each_job_is_done_once():
     command = [sys.executable, "-m", "examples.cluster", "--jobs", "40", "--workers", "2"]

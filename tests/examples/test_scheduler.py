@@ -17,6 +17,7 @@ from velocity.py.colonyos import ColonyOSAdapter, Process
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 @pytest.mark.races("examples/scheduler")
 def test_scheduler_finishes_all_jobs(tmp_path):
     command = [sys.executable, "-m", "examples.scheduler", "--jobs", "60", "--dir", tmp_path / "db"]

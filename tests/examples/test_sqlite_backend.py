@@ -80,6 +80,7 @@ def in_processes(db, url, worker):
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True, timeout=DEADLINE)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 @pytest.mark.parametrize("run", [in_threads, in_forks, in_processes])
 @pytest.mark.races("examples/sqlite_backend")
@@ -98,6 +99,7 @@ def test_no_update_is_lost_and_no_job_is_claimed_twice(db, url, run):
     assert [index.name for index in counters.indexes] == ["n_1"]
 
 
+@pytest.mark.slow
 def test_a_fork_during_writes_can_use_the_inherited_handles(db, tmp_path):
     items, stop = db.create_collection("items"), threading.Event()
     items.put("child", {"n": 0})

@@ -149,6 +149,7 @@ def log(tmp_path_factory):
     return HostileLog(tmp_path_factory.mktemp("log"), NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
 def test_corpus_has_valid_and_malformed_documents(target, log):
     """The corpus must have inputs whose two documents both decode, and inputs where one

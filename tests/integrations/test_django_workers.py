@@ -63,6 +63,7 @@ def finished(result):
     return result
 
 
+@pytest.mark.slow
 def test_sigterm_stops_a_worker_after_its_current_task(url, log):
     with using(url), worker(url) as process:
         current, following = tasks.gated.enqueue(log), tasks.echo.enqueue()
@@ -74,6 +75,7 @@ def test_sigterm_stops_a_worker_after_its_current_task(url, log):
         assert (current.status, backend.get_result(following.id).status) == ("SUCCESSFUL", "READY")
 
 
+@pytest.mark.slow
 def test_a_second_signal_interrupts_the_task_and_releases_it(url, log):
     with using(url), worker(url, max_attempts=1) as process:
         result = tasks.gated.enqueue(log)
@@ -84,6 +86,7 @@ def test_a_second_signal_interrupts_the_task_and_releases_it(url, log):
         assert backend.queue.get(result.id).state == "ready"
 
 
+@pytest.mark.slow
 def test_an_idle_worker_wakes_for_a_task_and_for_a_signal(url, log, tmp_path):
     """Its tasks also get fresh ORM connections, and can terminate their children."""
     orm = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": str(tmp_path / "orm")}}
@@ -195,6 +198,7 @@ def test_a_worker_outlasts_a_restart_of_the_server_and_keeps_its_result(tmp_path
                 return
 
 
+@pytest.mark.slow
 def test_the_example_runs(tmp_path):
     command = [sys.executable, str(ROOT / "examples" / "django_site.py")]
     environment = os.environ | {"PYTHONPATH": str(ROOT)}

@@ -100,6 +100,7 @@ def check_in_order(seed, noise, seen, rounds):
     assert native > rounds / 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [0, 0.03, 0.3])
 def test_pipelines_are_the_same_as_in_python(noise, seen):
     check_in_order(1, noise, seen, 150)
@@ -142,6 +143,7 @@ def test_scans_and_cached_columns_are_the_same_as_python(db, seed, noise, seen):
     assert seen["scans"] > 5 and seen["columns"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [0, 0.1])
 def test_filters_with_expressions_are_the_same_as_in_python(db, noise):
     make = RandomPipelines(1, noise)

@@ -21,6 +21,7 @@ def things():
         yield made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["a", "a.b"])
 @pytest.mark.parametrize("direction", ["", "-"])
 @pytest.mark.parametrize("lists", [True, False])

@@ -181,6 +181,7 @@ def canonical(value):
     return value.astimezone(timezone.utc) if isinstance(value, datetime) else value
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(documents, st.none() | matches, core_groups)
 def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, group):

@@ -3,12 +3,15 @@
 import math
 from datetime import datetime
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from support.same import same
 from support.strategies import documents
 from velocity._core.codec import Codec
+
+pytestmark = pytest.mark.slow
 
 names = st.sampled_from(["a", "b", "c", "", "ü", "x" * 256, "y" * 300])
 small = st.sampled_from(

@@ -7,6 +7,7 @@ from collections import Counter
 from datetime import timezone
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -108,6 +109,7 @@ def shown(row) -> str:
     return repr([v.astimezone(timezone.utc) if hasattr(v, "astimezone") else v for v in row])
 
 
+@pytest.mark.slow
 @settings(max_examples=15)
 @given(st.integers(0, 2**32))
 def test_cached_columns_agree_with_the_documents(seed):

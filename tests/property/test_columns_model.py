@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timezone
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -40,6 +41,7 @@ def check_rows(ids, columns, model):
         assert data.count == len(model)
 
 
+@pytest.mark.slow
 @given(st.lists(documents, max_size=12), st.lists(names, max_size=3, unique=True), st.booleans())
 def test_columns_agree_with_the_documents(tmp_path_factory, bodies, wanted, bounded):
     folder = tmp_path_factory.mktemp("columns") if bounded else None

@@ -19,6 +19,8 @@ from velocity.py.cli.formats import csv_arrow, read, streams, tokenizer
 from velocity.py.cli.formats.options import ReadOptions
 from velocity.py.cli.formats.streams import buffered
 
+pytestmark = pytest.mark.slow
+
 WORDS = [
     "a", "total", "Total", "ha", "(kg)", "é", "😀", " x ", " ", "a,b", "a;b", "a\tb", "a, b", '"', '"q"', "'", "'=1", "=1+1",
     "-", "@x", "l1\nl2", "l1\r\nl2", "\r", "\n", "# x", "```", "\ufeff", "x\0", "sep=;", "_id", "key", "{}", "[1]", "\x1c", "\u2028",

@@ -316,6 +316,7 @@ class Machine(RuleBasedStateMachine):
             assert stats.collections == len(self.models)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_database_against_a_dict(mode, tmp_path):
     machine = type(f"Machine_{mode}", (Machine,), {"mode": mode, "root": tmp_path})

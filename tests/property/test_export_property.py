@@ -120,6 +120,7 @@ def imported(file, capsys, id_field):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", FORMATS)
 def test_ordinary_documents_round_trip_without_a_warning(format, export, capsys):
     for seed in range(4):
@@ -178,6 +179,7 @@ WARNINGS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format, values, warning", WARNINGS, ids=range(len(WARNINGS)))
 def test_warning_names_the_field_and_the_change(format, values, warning, export, capsys):
     code, messages, file = export({str(n): {"v": v} for n, v in enumerate(values)}, format)
@@ -198,6 +200,7 @@ def test_repetitive_workbook_is_not_taken_for_a_zip_bomb(export, capsys):
     assert messages == "" and imported(file, capsys, "_id") == documents
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["json", "msgpack", "bson", "yaml", "sqlite"])
 def test_document_of_the_greatest_depth(format, export, capsys):
     documents = {"a": json.loads('{"v":' * 128 + "1" + "}" * 128)}
@@ -210,6 +213,7 @@ def test_lost_expiry_times_are_reported(export):
     assert export({"a": {}}, "json", ttl=3600)[1] == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", FORMATS)
 def test_empty_collection(format, export, capsys):
     code, messages, file = export({}, format, "--id-field", "_id")

@@ -16,6 +16,8 @@ import pytest
 import velocity
 from velocity.py.cli import main
 
+pytestmark = pytest.mark.slow
+
 pytest.importorskip("bson")
 pytest.importorskip("msgpack")
 pytest.importorskip("openpyxl")

@@ -3,6 +3,7 @@ encoded values sort like their order keys."""
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -11,6 +12,8 @@ from support.models.filter_cases import Cases
 from support.models.filter_oracle import matches, order
 from velocity._core.document import order_key
 from velocity._core.filter import Filter, value_order
+
+pytestmark = pytest.mark.slow
 
 SEEDS = st.integers(0, 2**32)
 

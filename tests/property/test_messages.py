@@ -32,6 +32,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_values_round_trip(value):
     assert decoded(encoded({"value": value})) == {"value": value}

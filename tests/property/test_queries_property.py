@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 import velocity
 from support.models.query_cases import INDEXES, SIMPLE, QueryCases, check
 
+pytestmark = pytest.mark.slow
+
 SEEDS = st.integers(0, 2**32)
 
 
@@ -44,7 +46,6 @@ def test_queries_agree_with_the_oracle_for_each_index(index, seed):
             ask(cases, c, documents, 12)
 
 
-@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(SEEDS)
 def test_queries_are_correct_as_indexes_and_documents_change(seed):
@@ -92,7 +93,6 @@ def test_queries_are_correct_from_disk_and_after_a_reopen(
             ask(cases, c, documents, 6)
 
 
-@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(SEEDS)
 def test_cached_plans_are_correct_for_all_values_of_a_shape(seed):

@@ -164,6 +164,7 @@ def check(rng, orders, documents):
     assert found == expected, pipeline
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3), indirect=True)
 def test_result_is_right_or_rejected(seed):
     rng, answered = random.Random(seed), 0

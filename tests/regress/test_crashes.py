@@ -33,6 +33,7 @@ def open_files(files, directory, mode):
     return velocity.open(directory, storage_mode=mode, flush_interval=3600)
 
 
+@pytest.mark.slow
 def test_recovered_segment_is_durable_before_the_manifest_lists_it(disk, durable_mode, tmp_path):
     """The process was killed before the first sync of a segment. Power then failed while recovery
     synced the manifest that lists it. The manifest survived, the segment's directory entry did not,
@@ -112,6 +113,7 @@ def test_leftover_of_a_failed_segment_creation_does_not_block_writes(durable_mod
     assert velocity.verify(tmp_path / "data").ok
 
 
+@pytest.mark.slow
 def test_segment_leaves_the_manifest_before_its_file_is_removed(disk, durable_mode, tmp_path):
     """The first sync of a segment failed after the manifest listed it, and its rejected frames were
     erased. Open removed the empty file before it replaced the manifest; after a power loss between

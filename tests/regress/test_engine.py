@@ -119,6 +119,7 @@ def test_dropped_collections_take_little_memory():
         assert db.stats().memory_usage < 3000 * 512  # a small entry remains for each until close
 
 
+@pytest.mark.slow
 def test_dropped_collections_do_not_slow_down_listing():
     """Finding and listing collections iterated over every collection that was ever dropped."""
 

@@ -5,11 +5,14 @@ from __future__ import annotations
 
 import gc
 
+import pytest
+
 import velocity
 from velocity._core.engine import Engine
 from velocity._core.filter import Filter
 
 
+@pytest.mark.slow
 def test_collecting_a_database_with_a_partial_index_does_not_crash():
     """Once cleared, the index filter treated the collection's name dictionary as its own and freed
     it, so closing the database freed it again. The filter was also freed while the database still

@@ -119,6 +119,7 @@ def test_results_and_errors_are_those_of_the_blocking_calls(served):
     run_async(main())
 
 
+@pytest.mark.slow
 def test_concurrent_tasks_get_their_own_replies_of_any_size(served):
     async def work(c, task):
         for size in (0, 10, 900_000 if task % 8 == 0 else 3000, 1_100_000 if task == 1 else 0):
@@ -173,6 +174,7 @@ def test_a_stopping_server_leaves_no_pipelined_write_unknown(tmp_path):
         run_async(main(Served(db, "unix", tmp_path)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("after", [False, True])
 def test_a_write_is_resent_only_if_the_killed_owner_had_not_applied_it(owner, tmp_path, after):
     async def main():

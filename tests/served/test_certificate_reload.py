@@ -131,6 +131,7 @@ sys.exit(main(["cluster", "init-certs", ".", "more"]))
 """
 
 
+@pytest.mark.slow
 def test_only_init_certs_requires_cryptography_or_openssl(authority):
     authority.sign("server", days=2)
     done = subprocess.run(

@@ -12,6 +12,7 @@ from support.processes.owner import Owner
 from support.waiting import DEADLINE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compacted", [False, True], ids=["log", "compacted"])
 def test_each_call_as_the_first_after_a_restart(durable_mode, compacted, tmp_path):
     with velocity.open(tmp_path / "filled", storage_mode=durable_mode) as db:

@@ -43,6 +43,7 @@ def test_writes_apply_once_when_owners_close_exit_crash_or_pause(tmp_path, mode)
     run.audit()
 
 
+@pytest.mark.slow
 def test_gunicorn_worker_recycling_leaves_no_outcome_unknown(tmp_path):
     pytest.importorskip("gunicorn")
     with Run(tmp_path) as run:

@@ -23,6 +23,8 @@ from velocity.py.values import ids
 from velocity.py.wire.frames import RESULT
 from velocity.py.wire.values import encoded
 
+pytestmark = pytest.mark.slow
+
 
 def fork_without_hooks():
     """Fork as C code does. A pending GIL request of another thread would block the child."""

@@ -69,6 +69,7 @@ except velocity.ConfigError as error:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "start", [PATCH + IMPORT, IMPORT + PATCH], ids=["patched-first", "imported-first"]
 )

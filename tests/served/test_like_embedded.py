@@ -130,6 +130,7 @@ def test_owner_and_client_create_the_same_index_concurrently(tmp_path):
                 assert [call.result(DEADLINE) for call in calls] == ["n_1"] * 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "error",
     [TimeoutError("late"), TimeoutError(errno.ETIMEDOUT, "late"), OSError("late"), EOFError()],

@@ -146,6 +146,7 @@ def test_only_the_files_of_the_console_are_served(page):
         assert http_request(page, path)[0] == 404
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("memory", [queries.MEMORY_MAX, 40_000_000])
 def test_large_documents_limit_the_page_size(monkeypatch, memory):
     monkeypatch.setattr(queries, "MEMORY_MAX", memory)

@@ -111,6 +111,7 @@ def enter(browser, field, text):
     browser.press("Enter")
 
 
+@pytest.mark.slow
 def test_values_are_exact(browser, url):
     browser.open(f"{url}#values")  # the form of links in earlier releases
     browser.until_text(IDS, str(BIG))
@@ -192,6 +193,7 @@ def test_the_tree_and_the_dialog_by_keyboard(browser, url):
     browser.until("!document.querySelector('dialog') && document.activeElement.matches('.link')")
 
 
+@pytest.mark.slow
 def test_hostile_text_stays_text(browser, url, db):
     browser.open(f"{url}#{quote(ODD_NAME, safe='')}")
     browser.until_text("h2", ODD_NAME)

@@ -91,6 +91,7 @@ def test_probes_are_answered_beside_more_connections_than_slots(db):
         assert all(fetch(page.url, path)["ok"] for path in ("health", "livez", "readyz"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("limit", "value"), [("CONNECTIONS_MAX", 2), ("UNSENT_MAX", 30_000_000)])
 def test_a_client_that_does_not_read_is_disconnected(db, monkeypatch, limit, value):
     monkeypatch.setattr(connections, limit, value)

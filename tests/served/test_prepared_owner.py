@@ -35,6 +35,7 @@ def work_on(db):
     assert jobs.count(QUEUE) == waiting - 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sync", [False, True])
 def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, probe_clock, sync):
     settings = {"sync_writes": sync, "timeout": DEADLINE}

@@ -65,6 +65,7 @@ def db(owner, tmp_path):
         yield db
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", CALLS)
 def test_a_call_is_resent_if_the_owner_was_killed_before_it_wrote(owner, db, word):
     call, applied_once = CALLS[word]
@@ -73,6 +74,7 @@ def test_a_call_is_resent_if_the_owner_was_killed_before_it_wrote(owner, db, wor
     assert applied_once(db) and db.owner == os.getpid()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", CALLS)
 def test_a_call_is_not_resent_if_the_owner_was_killed_after_it_wrote(owner, db, word):
     call, applied_once = CALLS[word]
@@ -216,6 +218,7 @@ def test_request_mark_file_has_no_holes(owner, tmp_path):
         assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) == os.fstat(file.fileno()).st_size
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("content", [b"", b"VELSHAR1", None])
 def test_lost_write_has_an_unknown_outcome_without_request_marks(owner, tmp_path, content):
     (tmp_path / "data" / "SHARED").unlink()

@@ -78,6 +78,7 @@ def test_slow_queries_are_logged(tmp_path):
     assert (code, out) == (0, "") and "slow query: users.find({'n': 1}) took" in err
 
 
+@pytest.mark.slow
 def test_ready_message_as_json(tmp_path):
     with serving("-d", tmp_path / "data", "--json", cwd=tmp_path) as (process, words):
         found = json.loads(" ".join(words))
@@ -91,6 +92,7 @@ def test_ready_message_as_json(tmp_path):
     }
 
 
+@pytest.mark.slow
 def test_socket_is_in_the_data_directory_by_default(tmp_path):
     with serving("-d", tmp_path / "data", cwd=tmp_path) as (process, words):
         assert words == ["ready", f"unix:{tmp_path}/data/velocity.sock"]

@@ -231,6 +231,7 @@ def test_write_that_cannot_be_synced_is_rejected(tmp_path):
         db.close()
 
 
+@pytest.mark.slow
 def test_calls_do_not_wait_for_the_server_gil(db, server):
     """Another process completes its calls while this thread holds the GIL."""
     db["users"].put("a", {"n": 1})

@@ -20,6 +20,7 @@ from velocity.py.simulation.eventual import (
 from velocity.py.wire.values import encoded
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 3, 5])
 def test_random_schedules(nodes):
     for seed in range(4):

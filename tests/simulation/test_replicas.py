@@ -29,6 +29,7 @@ def test_every_method_is_drawn_or_exempt():
     assert sorted([*DRAWN, *EXEMPT]) == sorted(METHODS)
 
 
+@pytest.mark.slow
 def test_a_schedule_completes_every_method_and_meets_every_rejection():
     world = ReplicaWorld(3, 4)
     world.run(750)
@@ -56,6 +57,7 @@ def test_many_schedules(nodes):
         ReplicaWorld(nodes, seed).run(2000)
 
 
+@pytest.mark.slow
 def test_a_seed_replays_its_run():
     first, second, other = (ReplicaWorld(3, seed) for seed in (3, 3, 4))
     for world in (first, second, other):

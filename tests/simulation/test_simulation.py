@@ -12,6 +12,7 @@ from velocity.py.simulation.disks import InvariantViolation
 from velocity.py.simulation.world import World
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 2, 3, 5])
 @pytest.mark.parametrize("first", range(0, 40, 8))
 def test_random_schedules(nodes, first):
@@ -57,6 +58,7 @@ OFTEN = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OFTEN)
 def test_common_faults_are_caught_by_random_schedules(name):
     with pytest.raises((InvariantViolation, CorruptionError, IndexError)):

@@ -23,6 +23,7 @@ ROUNDS = 12
 SMALL = {"ids": 100, "steps": 200, "cache_size": 1}
 
 
+@pytest.mark.slow
 def test_a_short_soak(mode, tmp_path, small_segments):
     with Soak(Load(mode, **SMALL), tmp_path) as soak:
         for _ in range(ROUNDS):

@@ -111,6 +111,7 @@ def test_failed_index_build_during_writes_leaves_no_index(db):
     assert len(jobs) == 20_600
 
 
+@pytest.mark.slow
 def test_readers_see_every_unchanged_entry(db):
     jobs = db.create_collection("jobs")
     jobs.put_many((f"still{n:05}", {"state": "still", "n": n}) for n in range(2_000))

@@ -24,6 +24,7 @@ INDEXES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "index", "jobs"),
     [

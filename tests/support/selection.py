@@ -80,18 +80,15 @@ def some_of(items: list[pytest.Item]) -> list[pytest.Item]:
 
     A hash of the test's name decides which half.
     """
+    quick = [item for item in items if not item.get_closest_marker("slow")]
     if items[0].get_closest_marker("unsampled"):
-        return items
+        return quick
     first = crc32(items[0].originalname.encode()) % 2
     modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
     modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
     cases = cases[first::2] if len(cases) >= MANY_CASES else cases
     wanted = set(product(modes, cases))
-    return [
-        item
-        for item in items
-        if mode_and_case(item) in wanted and not item.get_closest_marker("slow")
-    ]
+    return [item for item in quick if mode_and_case(item) in wanted]
 
 
 def sample(items: list[pytest.Item], modes: str) -> set[pytest.Item]:

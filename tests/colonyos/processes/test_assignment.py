@@ -166,6 +166,7 @@ def test_one_priority_level_equals_one_day_of_waiting(adapter, monkeypatch):
     assert [claim(adapter).processid for _ in ages] == ids([made["old"], made["new"], made["day"]])
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(st.integers(-50_000, 50_000), st.integers(0, 3)), max_size=12),
     st.integers(0, 4),

@@ -72,6 +72,7 @@ def check_graphs(adapter):
             assert again.state == before or (before, again.state) == (WAITING, RUNNING)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "settings", [{"sync_writes": False}, {"sync_writes": True}], ids=["", "sync"]
 )

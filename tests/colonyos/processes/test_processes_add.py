@@ -206,6 +206,7 @@ def test_wildcard_executor_name_reads_back_as_empty_list(adapter, names):
     assert found.spec.conditions.executornames == ([] if names == ["*"] else names)
 
 
+@pytest.mark.slow
 @given(
     args=st.lists(JSON, max_size=3),
     kwargs=st.dictionaries(st.text("ab.$:", max_size=3), JSON, max_size=3),

@@ -37,6 +37,7 @@ def metrics_of(server) -> dict[str, float]:
     return {name.replace("velocity_colonyos_", ""): float(value) for name, _, value in samples}
 
 
+@pytest.mark.slow
 def test_first_start_and_restart(tmp_path):
     directory = tmp_path / "data"
     with Server(directory) as server:

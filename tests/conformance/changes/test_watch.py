@@ -303,6 +303,7 @@ def test_invalid_filter_is_rejected(filter, users):
         users.watch(filter)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("also", [{}, {"_id": {"$ne": "x"}}], ids=["", "with ids"])
 def test_filter_error_is_raised_without_skipping_the_change(also, persistent):
     """A regex timeout is raised for that change, after the earlier changes are delivered."""

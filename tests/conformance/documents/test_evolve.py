@@ -250,6 +250,7 @@ def test_evolve_creates_and_drops_indexes(people):
     assert index_list(people) == by_hand
 
 
+@pytest.mark.slow
 def test_documents_written_during_validation_are_revalidated(db):
     """If one invalid write succeeds and the next is rejected, evolve missed the first."""
     people = db.create_collection("people")

@@ -59,6 +59,7 @@ def plain(row):
     }
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(rows=ROWS, cut=st.integers(0, 3), chunk=st.integers(1, 4))
 def test_rows_are_stored_like_put(rows, cut, chunk, db):

@@ -164,6 +164,7 @@ def test_bulk_write_rejects_items_that_are_not_pairs(verb, pairs, filled):
     assert contents(filled) == BEFORE
 
 
+@pytest.mark.slow
 def test_large_batches(durable):
     db = durable.open()
     users = db.create_collection("users")

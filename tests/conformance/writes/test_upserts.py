@@ -69,6 +69,7 @@ def test_unique_key_of_a_non_matching_document_is_a_violation(users):
     assert len(users) == 1
 
 
+@pytest.mark.slow
 def test_continuous_writes_do_not_starve_an_upsert(users):
     """The query is a full collection scan, so each attempt takes longer than one write."""
     users.put_many((f"u{n}", {"name": f"n{n}"}) for n in range(20_000))

@@ -117,6 +117,7 @@ def test_chain_restores_after_an_older_copy_undoes_a_drop(data, tmp_path, compac
             assert state(restored) == state(db)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handle", ["served", "read-only"])
 @pytest.mark.parametrize("diverged", [False, True])
 def test_other_handles_check_the_history(data, tmp_path, handle, diverged):

@@ -138,6 +138,7 @@ def watches(begun):
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WATCHERS)
 def test_process_exits_when_main_thread_fails_while_another_watches(name, tmp_path):
     done = run(f"{WATCHERS[name]}\nwork(False, watches)\n1 / 0", tmp_path / "d")

@@ -37,6 +37,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["spawn", "forkserver"])
 def test_error_in_spawned_child_explains_where_to_open(method, tmp_path):
     program = tmp_path / "program.py"

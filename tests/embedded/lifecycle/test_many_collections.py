@@ -86,6 +86,7 @@ def test_format_1_manifest_is_upgraded(durable, tmp_path):
         assert all(a["first"] < b["first"] for a, b in zip(listed, listed[1:], strict=False))
 
 
+@pytest.mark.slow
 def test_lookup_by_name_across_many_drops_and_creates():
     rng = random.Random(5)
     with velocity.open() as db:

@@ -45,6 +45,7 @@ def test_process_exit_releases_the_lock(durable):
     assert durable.open().list_collections() == ["held"]
 
 
+@pytest.mark.slow
 @pytest.mark.needs("same_process")
 def test_forked_child_cannot_use_the_database(durable):
     db = durable.open()

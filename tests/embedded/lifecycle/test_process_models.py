@@ -25,6 +25,8 @@ from support.processes.owner import Owner
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, repeat_until
 
+pytestmark = pytest.mark.slow
+
 WSGI = """
 import json, os
 import velocity
@@ -204,7 +206,6 @@ def test_uvicorn_with_reloader(tmp_path):
         wait_for_reload(tmp_path, ask)
 
 
-@pytest.mark.slow
 def test_flask_with_reloader(tmp_path):
     pytest.importorskip("flask")
     fill(tmp_path)
@@ -221,7 +222,6 @@ def index():
         wait_for_reload(tmp_path, ask)
 
 
-@pytest.mark.slow
 def test_celery(tmp_path):
     pytest.importorskip("celery")
     fill(tmp_path)

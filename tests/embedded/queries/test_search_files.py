@@ -162,6 +162,7 @@ def test_index_is_rebuilt_after_a_failed_log_sync(persistent, builds):
     assert len(builds) == 2
 
 
+@pytest.mark.slow
 def test_index_matches_the_documents_after_kills(durable):
     """The child writes and searches documents. Acknowledged ones are found after SIGKILL."""
     settings = durable.settings()

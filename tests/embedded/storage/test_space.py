@@ -45,6 +45,7 @@ def fields(n, revision):
     return {"name": f"User {n}", "age": n % 90, "email": f"u{n}@example.org", "n": revision}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", ["in order", "at random"])
 def test_disk_usage_tracks_live_data(durable, order):
     db = durable.open(flush_interval=0.01)

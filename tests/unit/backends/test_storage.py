@@ -219,6 +219,7 @@ def test_an_operation_keeps_the_fields_that_it_had_when_yielded(connect):
     assert [each["tags"] for each in items.scan()] == [["a"], ["a", "b"]]
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_with_calls(connect):
     items = connect()
 

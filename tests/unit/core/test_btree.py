@@ -204,6 +204,7 @@ def test_reserved_inserts_allocate_nothing(tree):
     assert tree.memory < memory
 
 
+@pytest.mark.slow
 def test_reservation_over_the_budget_changes_nothing():
     tree = BTree(budget=12 << 20)
     keys = entries(1 << 20)

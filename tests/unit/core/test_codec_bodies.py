@@ -175,6 +175,7 @@ def test_merge_does_not_inspect_fields_after_the_last_change(codec):
     assert codec.merge(twice, good) == b"\x02" + good[1:] + b"\x01\x90"
 
 
+@pytest.mark.slow
 def test_large_bodies_do_not_take_quadratic_time(codec):
     """A quadratic search for each field would exceed the test timeout."""
     fields = {f"n{i}": i for i in range(500_000)}

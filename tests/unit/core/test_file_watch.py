@@ -80,6 +80,7 @@ def outcomes(image, root, count=250):
     return found
 
 
+@pytest.mark.slow
 def test_simulated_disk_loses_only_unsynced_data(disk, tmp_path):
     """The simulated disk can lose any unsynced data, and nothing else."""
     db = velocity.open(disk.directory, storage_mode="persistent", flush_interval=3600)

@@ -250,6 +250,7 @@ def test_patterns_with_repetition_counts(pattern=r"^\d{4}-\d{2}\{(a{2,5}b){300}[
     assert Filter({"f": {"$regex": pattern}}).matches({"f": text})
 
 
+@pytest.mark.slow
 def test_infinitely_recursive_pattern_is_rejected(monkeypatch):
     monkeypatch.setattr(
         filter_arguments, "TEXT_SECONDS_MAX", 600

@@ -112,6 +112,7 @@ def schemas(draw):
     return draw(st.booleans()), rules
 
 
+@pytest.mark.slow
 @given(
     schemas(), st.lists(st.dictionaries(names, st.one_of(fitting, values), max_size=6), max_size=8)
 )

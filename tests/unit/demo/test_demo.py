@@ -88,6 +88,7 @@ def test_percentiles_are_accurate_to_three_percent():
     assert one.percentile(1) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["persistent", "memory-first", "hybrid"])
 def test_full_run(mode, tmp_path, capfd):
     keep = tmp_path / "kept"
@@ -103,6 +104,7 @@ def test_full_run(mode, tmp_path, capfd):
         assert len(db["runs"]) == 3000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [2, 3, 10, 1000])
 def test_small_runs_are_also_killed_halfway(jobs, capfd):
     """The kill must come during the work, even if all jobs could finish before the first report."""

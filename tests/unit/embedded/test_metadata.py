@@ -31,6 +31,7 @@ METADATA = {
 }
 
 
+@pytest.mark.slow
 @given(documents)
 def test_round_trip(metadata):
     assert same(unpack(pack(metadata)), metadata)
