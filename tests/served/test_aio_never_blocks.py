@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import threading
 from collections.abc import Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -12,6 +13,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import velocity
+from support.clocks import await_renewal
 from support.event_loop.cases import LIBRARIES, SUBJECTS, UPDATE, Scene, finish, names_of, prepare
 from support.event_loop.obstacles import (
     PATIENCE,
@@ -25,6 +27,7 @@ from support.processes.owner import Owner
 from support.processes.serve import ServeProcess
 from support.waiting import DEADLINE
 from velocity import aio
+from velocity.py.runtime.runner import THREADS_MAX
 
 EMBEDDED = "memory-only", "memory-first", "persistent"
 CLIENTS = "unix", "tcp", "tls", "shared"
@@ -182,6 +185,29 @@ def test_a_transaction_that_has_to_wait_takes_effect_once(opened, upsert):
                         await tx.done(job)
             assert (await items.get("a"))["n"] == 2
             assert (await items.count(), await job.done()) == (3 + upsert, not upsert)
+
+    run(main())
+
+
+def test_a_job_is_renewed_while_the_end_of_its_block_waits_for_a_thread():
+    async def main():
+        async with aio.open() as db:
+            queue, resume = await db.queue("jobs", lease=3600), threading.Event()
+            id = await queue.put("body")
+            job = await (await queue.claim()).__aenter__()
+            due = (await queue.get(id)).due
+            try:
+                for _ in range(THREADS_MAX):
+                    db._runner.start(partial(resume.wait, DEADLINE))
+                with obstructed(commit_lock(db._sync)):
+                    leaving = asyncio.create_task(job.__aexit__(None, None, None))
+                    await asyncio.sleep(0)
+                await_renewal(job._sync)
+                assert queue._sync.get(id).due > due
+            finally:
+                resume.set()
+            await leaving
+            assert await queue.get(id) is None
 
     run(main())
 

@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 from velocity._core.document import Document
-from velocity._core.engine import Lease, Renewer
+from velocity._core.engine import Lease, Renewer, WouldBlock
 from velocity._core.errors import QueryError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue.arguments import EPOCH, SECONDS_MIN, Seconds, duration
@@ -134,8 +134,11 @@ class Job:
                 self.retry(error=error)
             else:
                 self.release()
-        finally:
-            self._stop_renewal()  # if that failed, the job returns when its lease ends
+        except WouldBlock:  # velocity.aio repeats this in a thread, and needs the lease until then
+            raise
+        except BaseException:
+            self._stop_renewal()  # the job returns when its lease ends
+            raise
 
     @property
     def lost(self) -> bool:
