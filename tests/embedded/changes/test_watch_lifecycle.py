@@ -78,13 +78,13 @@ def test_close_wakes_another_waiting_task(settings):
             users = await db.create_collection("users")
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while not watch._has_thread:
+            while watch._future is None:
                 await asyncio.sleep(0)
             await watch.close()
             assert await waiting is None
             watch = users.watch()
             waiting = asyncio.create_task(watch.next())
-            while not watch._has_thread:
+            while watch._future is None:
                 await asyncio.sleep(0)
         with pytest.raises(DatabaseClosedError):
             await waiting
