@@ -9,6 +9,7 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.event_loop.obstacles import commit_lock, obstructed, run
 from support.processes.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
 from velocity.py.backends.direct import DirectCollection
@@ -51,6 +52,23 @@ def test_item_access_creates_spans(spans):
         assert users["a"]["n"] == 1
         del users["a"]
     assert [span.name for span in spans()] == ["put users", "get users", "delete users"]
+
+
+@pytest.mark.parametrize("memoized", [False, True])
+def test_an_asyncio_write_that_has_to_wait_is_one_span_under_its_parent(spans, memoized):
+    async def compute():
+        return 1
+
+    async def main():
+        async with velocity.aio.open(tracing=True) as db:
+            users = await db.create_collection("users")
+            cached = db.memoize(compute, collection="users")
+            request = trace.TracerProvider().get_tracer("test").start_as_current_span("request")
+            with request as parent, obstructed(commit_lock(db._sync)):
+                await (cached() if memoized else users.put("a", {}))
+        assert [span.parent for span in spans() if span.name == "put users"] == [parent.context]
+
+    run(main())
 
 
 def test_error_is_recorded_on_the_span(spans):

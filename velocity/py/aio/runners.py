@@ -39,7 +39,8 @@ def database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
         runner = RemoteRunner(runner, loops, db._backend, db)
     if db._backend.default is None:  # else an attempt on the loop could consume an iterator
         runner.reads_may_wait = db.capabilities.reads_may_wait
-        runner.writes_may_wait = db.capabilities.writes_may_wait
+        # An attempt that is declined would leave a second span.
+        runner.writes_may_wait = db.capabilities.writes_may_wait or db._tracer is not None
     return runner
 
 

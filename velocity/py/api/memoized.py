@@ -253,7 +253,8 @@ def memoized(
     cache = _ResultCache(db, function, ttl, collection, key)
     call: Any
     if inspect.iscoroutinefunction(function):
-        call = _coroutine(cache, function, db.capabilities.writes_may_wait)
+        is_traced = db._tracer is not None  # an attempt that is declined would leave a second span
+        call = _coroutine(cache, function, db.capabilities.writes_may_wait or is_traced)
     else:
         call = _call(cache, function)
     call.cache_info, call.cache_clear = cache.info, cache.clear

@@ -9,6 +9,7 @@ import time
 import weakref
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from typing import Any, TypeVar
 
 from velocity._core.engine import after_fork, detect_fork
@@ -72,8 +73,9 @@ class Runner:
         bound = functools.partial(call, *args, **kwargs)
         if self.barriers:
             bound = functools.partial(_after, self.barriers.copy(), bound)
+        context = copy_context()  # holds the parent of a tracing span
         try:
-            outcome = loop.run_in_executor(self._executor.pool, bound)
+            outcome = loop.run_in_executor(self._executor.pool, context.run, bound)
         except RuntimeError:  # the main thread has exited, which shuts down all executors
             return bound()
         return await outcome
