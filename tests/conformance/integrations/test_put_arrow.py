@@ -91,7 +91,10 @@ def test_dictionary_columns_and_integer_ids(c):
     )
     assert [d["name"] for d in c.get_many(["7", "8", "9", "10"])] == ["a", "b", None, "a"]
     assert c["7"].fields == {"n": 7, "name": "a"}
-    assert c.put_arrow(pa.table({"_id": names[:2], "h": pa.array([1.5, -0.0], pa.float16())})) == 2
+    assert (
+        c.put_arrow(pa.table({"_id": names[:2], "h": pa.array([1.5, -0.0]).cast(pa.float16())}))
+        == 2
+    )
     assert c["a"].fields == {"h": 1.5}
 
 

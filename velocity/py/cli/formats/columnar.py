@@ -199,7 +199,8 @@ def _streams(file: IO[bytes], converters: Converters) -> Iterator[Any]:
 def _slices(batches: Iterator[Any]) -> Iterator[Any]:
     for batch in batches:
         batch.validate(full=True)  # pyarrow trusts the offsets in a file
-        length = max(1, min(BATCH, BATCH_BYTES * batch.num_rows // max(batch.nbytes, 1)))
+        size = batch.get_total_buffer_size()  # `nbytes` fails for view types in pyarrow 20
+        length = max(1, min(BATCH, BATCH_BYTES * batch.num_rows // max(size, 1)))
         for start in range(0, batch.num_rows, length):
             yield batch.slice(start, length)
 

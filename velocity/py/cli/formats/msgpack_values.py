@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from velocity.py.cli.common.errors import CorruptInputError, InputError
@@ -140,8 +140,8 @@ class _Objects:
             return items
         return [self._datetime(item) if type(item) is timestamp else item for item in items]
 
-    def _object(self, pairs: list[tuple[Any, Any]]) -> dict[str, Any]:
-        fields = object_of(pairs)
+    def _object(self, pairs: Iterable[tuple[Any, Any]]) -> dict[str, Any]:
+        fields = object_of(list(pairs))  # msgpack without its extension passes a generator
         return dict(zip(fields, self._list(list(fields.values()))))
 
     def _datetime(self, timestamp: Any) -> Any:
@@ -149,7 +149,7 @@ class _Objects:
             self._notes.nanoseconds()
         try:
             return timestamp.to_datetime()
-        except OverflowError:
+        except (OverflowError, ValueError):
             seconds = timestamp.seconds
             raise InputError(f"a datetime must be {YEARS}, got {seconds} s since 1970") from None
 

@@ -64,8 +64,9 @@ def check_msgpack(msgpack: Any, data: bytearray) -> None:
         if size > DOCUMENT_MAX:
             raise too_large_for_one()
 
-    def add_object(pairs: list[tuple[Any, Any]]) -> None:
+    def add_object(fields: Iterable[tuple[Any, Any]]) -> None:
         nonlocal size
+        pairs = list(fields)
         if not pairs:
             add(pairs)
         elif not (type(pairs[0][0]) is bytes and pairs[0][0].startswith(b"$")):
