@@ -38,13 +38,14 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
 
 def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
     """Return the values at a path, possibly with duplicates. The core groups them unless the path
-    crosses a list.
+    crosses a list, or an index selects few documents.
     """
     if field.partition(".")[0] != ID and not names_id(filter):
-        if isinstance(collection, Queries):
-            groups = distinct_values(collection, field, filter)
-        else:
+        groups = None
+        if not isinstance(collection, Queries):
             groups = collection._group(filter or None, field, [field], [])
+        elif collection._prefers_scan(filter):
+            groups = distinct_values(collection, field, filter)
         if groups is not None:
             values = [group[ID] for group in groups]
             if None not in values:

@@ -17,7 +17,7 @@ from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
-from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project
 from velocity.py.values.ids import new_id
 
@@ -81,7 +81,7 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return search(self, text, fields, limit)
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
-        if isinstance(filter, Mapping) and names_id(filter):  # encoded documents have no "_id"
+        if isinstance(filter, Mapping) and not self._prefers_scan(self._plain_filter(filter)):
             return super()._columnar(call, filter, fields)
         return self, filter
 

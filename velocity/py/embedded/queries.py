@@ -229,6 +229,7 @@ class Queries(QueryBase):
             return False
         if not filter or len(self) < SMALL_COLLECTION:
             return True
+        self._filter(filter)  # raises QueryError: the planner requires a valid filter
         plan = self._planner().plan(filter, conditions_of(filter), (), None)
         return plan.kind == "scan" or plan.estimate * INDEX_SHARE > len(self)
 
