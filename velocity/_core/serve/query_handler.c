@@ -103,10 +103,31 @@ static vel_status search(execution *x) {
 
 /* --- reads ------------------------------------------------------------------------------------ */
 
+/* Load the bounds of the ranges, so that their entries can be counted exactly. */
+static vel_status fault_in_bounds(execution *x) {
+    vel_engine *e = x->table->engine;
+    const bound_plan *b = &x->bound;
+    if (x->mode != MODE_BLOCKING) return VEL_BUSY;
+    for (const query_source *s = b->sources; s < b->sources + b->source_count; s++) {
+        for (const query_range *r = s->ranges; r < s->ranges + s->range_count; r++) {
+            vel_status status = index_fault_in_bounds(e, s->index, r->begin, r->begin_size, r->end,
+                                                      r->end_size, &x->error);
+            if (status < 0) return status;
+        }
+    }
+    return VEL_OK;
+}
+
 static vel_status count(execution *x, vel_buffer *out) {
     const cached_plan *p = x->bound.plan;
     bool exact = !p->rest;
     uint64_t entries = exact ? bound_plan_entries(&x->bound, &exact) : 0;
+    if (!p->rest && !exact) {
+        vel_status status = fault_in_bounds(x);
+        if (status) return status;
+        exact = true;
+        entries = bound_plan_entries(&x->bound, &exact);
+    }
     /* The entries are the matches, unless documents have expired or an index has changed. */
     if (exact && !engine_is_due_now(x->table->engine) && cached_plan_is_current(p, x->collection))
         return query_reply_count(out, entries);
