@@ -26,6 +26,7 @@ ABOVE_THE_CORE = re.compile(
 OPTIONAL_FOLDERS = {"mongodb": "VELOCITY_TEST_MONGODB", "upstream": "VELOCITY_TEST_UPSTREAM"}
 CONFORMANCE = Path(__file__).parents[1] / "conformance"
 COLONYOS = CONFORMANCE.with_name("colonyos")
+GROWTH = CONFORMANCE.with_name("growth")
 IGNORE_DROPPED_SOCKETS = pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )
@@ -116,7 +117,9 @@ def runs_on(item: pytest.Item, backend: Backend) -> bool:
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
-    applies = backend.has_engine or not {CONFORMANCE, COLONYOS}.isdisjoint(item.path.parents)
+    applies = backend.has_engine or not {CONFORMANCE, COLONYOS, GROWTH}.isdisjoint(
+        item.path.parents
+    )
     return applies and "backend" in item.fixturenames and modes <= set(backend.modes)
 
 

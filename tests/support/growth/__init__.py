@@ -1,0 +1,1 @@
+"""The cases, data and counters of tests/growth."""

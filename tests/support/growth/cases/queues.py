@@ -1,0 +1,86 @@
+"""The methods of queues, jobs and locks."""
+
+from __future__ import annotations
+
+import select
+from functools import partial
+
+import velocity
+from support.growth.cases.collection import Atomic
+from support.growth.counts import LINEAR
+from support.growth.dataset import DAY, Dataset
+from support.waiting import DEADLINE
+
+
+def claim(d: Dataset) -> velocity.Job:
+    return d.queue.claim(renew=False)
+
+
+def put_in_new_topic(d: Dataset) -> str:
+    return d.queue.put("body", topic=d.new)
+
+
+def dead_job(d: Dataset) -> str:
+    job = claim(d)
+    job.fail()
+    return job.id
+
+
+def listen(d: Dataset) -> list:
+    return select.select([d.cleanup.enter_context(d.queue.listener())], [], [], DEADLINE)[0]
+
+
+def held_lock(d: Dataset) -> velocity.Lock:
+    lock = d.db.lock(d.new, lease=DAY)
+    assert lock.acquire(0, renew=False)
+    return lock
+
+
+Searching = partial(Atomic, indexed=True)
+OfJob = partial(Atomic, before=claim)
+OfLock = partial(Atomic, before=held_lock)
+
+CASES = {
+    "Queue.name": Atomic(lambda d: d.queue.name),
+    "Queue.jobs": Atomic(lambda d: d.queue.jobs.name),
+    "Queue.put": Atomic(lambda d: d.queue.put("body")),
+    "Queue.put delayed": Atomic(lambda d: d.queue.put("body", delay=DAY, id=d.new)),
+    "Queue.put_many": Atomic(lambda d: d.queue.put_many(["a", "b"])),
+    "Queue.claim": Searching(claim),
+    "Queue.claim renewed": Searching(lambda d: d.queue.claim().done()),
+    "Queue.claim rare topic": Searching(
+        lambda d: d.queue.claim([d.new], renew=False), before=put_in_new_topic
+    ),
+    "Queue.claim two topics": Searching(lambda d: d.queue.claim([d.new, "default"], renew=False)),
+    "Queue.claim nothing": Searching(lambda d: d.queue.claim([d.new]) is None),
+    "Queue.claim_many": Searching(lambda d: len(d.queue.claim_many(3, renew=False)) == 3),
+    "Queue.job": OfJob(lambda d: d.queue.job(d.prepared.receipt)),
+    "Queue.listener": Searching(listen),
+    "Queue.get": Atomic(lambda d: d.queue.get("held")),
+    "Queue.wait": Atomic(lambda d: d.queue.wait("done", DEADLINE)),
+    "Queue.counts": Searching(lambda d: all(d.queue.counts().values())),
+    "Queue.counts rare topic": Searching(
+        lambda d: d.queue.counts(d.new)["ready"], before=put_in_new_topic
+    ),
+    "Queue.oldest_age": Searching(lambda d: d.queue.oldest_age()),
+    "Queue.oldest_age topic": Searching(lambda d: d.queue.oldest_age("default")),
+    "Queue.cancel": Searching(lambda d: d.queue.cancel(d.prepared), before=put_in_new_topic),
+    "Queue.revive": Searching(lambda d: d.queue.revive(d.prepared), before=dead_job),
+    "Queue.purge": Searching(lambda d: d.queue.purge(), LINEAR, destructive=True),
+    "Queue.purge rare topic": Searching(lambda d: d.queue.purge(d.new), before=put_in_new_topic),
+    "Job.lost": OfJob(lambda d: not d.prepared.lost),
+    "Job.receipt": OfJob(lambda d: d.prepared.receipt),
+    "Job.done": OfJob(lambda d: d.prepared.done()),
+    "Job.retry": OfJob(lambda d: d.prepared.retry(DAY)),
+    "Job.fail": OfJob(lambda d: d.prepared.fail()),
+    "Job.release": OfJob(lambda d: d.prepared.release()),
+    "Job.extend": OfJob(lambda d: d.prepared.extend()),
+    "Lock.name": OfLock(lambda d: d.prepared.name),
+    "Lock.fence": OfLock(lambda d: d.prepared.fence),
+    "Lock.lost": OfLock(lambda d: not d.prepared.lost),
+    "Lock.acquire": Searching(held_lock),
+    "Lock.acquire held": OfLock(lambda d: not d.db.lock(d.new).acquire(0), indexed=True),
+    "Lock.release": OfLock(lambda d: d.prepared.release()),
+    "Lock.extend": OfLock(lambda d: d.prepared.extend()),
+    "Lock.locked": OfLock(lambda d: d.prepared.locked()),
+}

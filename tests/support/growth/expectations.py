@@ -1,0 +1,44 @@
+"""Where a backend's design or a cold cache allows a case more than it declares."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from support.backends import MONGODB, Backend
+from support.growth.case import Case
+from support.growth.cases import CASES
+from support.growth.cases.collection import PAGES
+from support.growth.counts import LARGE, LINEAR, SCAN, STREAM, Counts
+
+# Only the large database evicts parts of its tables, which takes a buffer.
+EVICTION = {"memory": 640 << 10}
+# Any caller may drive Raft, and heartbeats use the clients' port. This is half a call per document.
+RAFT = {"python_calls": LARGE // 2, "memory": 1 << 20, "wire_bytes": 64 << 10}
+# A node merges its engines in a temporary database, whose write buffer exceeds both sizes.
+BACKUPS = "backup", "read_backup"
+# MongoDB's indexes store no counts, so an exact count reads every entry.
+COUNTING = "__len__", "count many", "count all", "Transaction.count all", "Queue.counts"
+
+
+def is_cluster(backend: Backend) -> bool:
+    return backend.has_engine and "single_node" in backend.lacks
+
+
+def widened(case: Case, bounds: Counts) -> Case:
+    wider = {name: max(bound, case.bounds.get(name, 0)) for name, bound in bounds.items()}
+    return replace(case, bounds={**case.bounds, **wider})
+
+
+def expected_on(backend: Backend, cold: bool, name: str) -> Case:
+    case = CASES[name]
+    if is_cluster(backend) and name in BACKUPS:
+        return replace(case, linear=LINEAR)
+    if backend.name in MONGODB and name in COUNTING:
+        return replace(case, linear=SCAN)
+    if backend.has_engine:
+        return widened(case, RAFT if is_cluster(backend) else EVICTION if cold else {})
+    if backend.name not in MONGODB and (case.indexed or case.linear >= SCAN):
+        # A StorageBackend has no indexes, and Python evaluates its queries.
+        linear = LINEAR if name.startswith("cursor sorted") else case.linear | STREAM
+        return replace(case, linear=linear, bounds=PAGES)
+    return case
