@@ -35,6 +35,8 @@ def expected_on(backend: Backend, cold: bool, name: str) -> Case:
         return replace(case, linear=LINEAR)
     if backend.name in MONGODB and name in COUNTING:
         return replace(case, linear=SCAN)
+    if backend.name in MONGODB and name == "evolve":  # the client validates each document
+        return replace(case, linear=STREAM, bounds=PAGES)
     if backend.has_engine:
         return widened(case, RAFT if is_cluster(backend) else EVICTION if cold else {})
     if backend.name not in MONGODB and (case.indexed or case.linear >= SCAN):
