@@ -49,6 +49,8 @@ void checkpoint_run(vel_engine *e);
 
 /* The implementation of evict_if_needed (keydir/evict.h), in evict.c. */
 void checkpoint_evict(vel_engine *e);
+/* For tests: evict all records, hash table entries and trees in the bounded modes. */
+void checkpoint_evict_all(vel_engine *e);
 
 /* --- checkpoint_store.c ----------------------------------------------------------------------- */
 

@@ -16,13 +16,14 @@
 /* One pass over all evictable structures. */
 typedef struct {
     vel_engine *e;
-    uint64_t limit;           /* bytes */
+    uint64_t limit;           /* bytes; 0 evicts everything */
     uint64_t threshold;       /* evict structures of at least this size while over the limit */
     uint64_t largest;         /* out: size of the largest structure below the threshold */
     uint64_t building;        /* out: bytes of ordered ids being built, exempt from the limit */
 } survey;
 
 static int64_t excess(const survey *s) {
+    if (!s->limit) return INT64_MAX;
     return (int64_t)(evict_memory_used(s->e) - keyspaces_memtable_memory(&s->e->keyspaces) -
                      s->limit);
 }
@@ -35,7 +36,7 @@ static bool should_evict(survey *s, uint64_t bytes) {
 /* An evicted tree becomes a single unloaded range again. */
 static void survey_tree(survey *s, vel_btree *t, vel_latch *latch) {
     vel_btree unloaded, old;
-    if (t->height == 1 || !should_evict(s, t->memory)) return;
+    if ((t->height == 1 && s->limit) || !should_evict(s, t->memory)) return;
     if (btree_open_unloaded(&unloaded, t->slab, t, t->count)) return;
     if (latch) latch_close(latch);
     old = *t;
@@ -88,4 +89,13 @@ void checkpoint_evict(vel_engine *e) {
     }
     if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) defragment(e, step);
     e->keyspaces.evict_at = evict_memory_used(e) + step;
+}
+
+void checkpoint_evict_all(vel_engine *e) {
+    if (!e->options.bounded || !e->directory || engine_enter(e)) return;
+    pthread_mutex_lock(&e->commit_lock);
+    cache_evict(e, e->cache.budget);
+    if (e->keyspaces.read && may_evict(e)) survey_all(&(survey){.e = e});
+    pthread_mutex_unlock(&e->commit_lock);
+    engine_leave(e);
 }

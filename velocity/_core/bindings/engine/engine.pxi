@@ -348,6 +348,12 @@ cdef class Engine:
             raise_status(self.e, status, &error)
         return reclaimed
 
+    def evict_all(self):
+        """For tests: empty the cache, so that the next calls read from disk."""
+        self._check(True)
+        with nogil:
+            checkpoint_evict_all(self.e)
+
     cdef int _reap(self) except -1:
         """Remove expired documents, so that counts are exact. Any that cannot be stay due."""
         cdef vel_error error
