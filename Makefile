@@ -111,7 +111,8 @@ test-sharded: build $(VENV)/.test $(VENV)/.mongodb
 	$(SHARDED) tests/conformance/writes --backend=mongodb-unsharded $(SAMPLE) $(ARGS)
 
 # The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
-BACKENDS ?= traced served shared sqlite strong quorum eventual strong-client quorum-client eventual-client
+BACKENDS ?= traced served shared tcp tls role asyncio asyncio-tcp sqlite \
+	strong quorum eventual strong-client quorum-client eventual-client
 TESTS ?= tests/conformance tests/embedded
 conformance: build $(VENV)/.test
 	for backend in $(BACKENDS); do $(PYTEST) $(TESTS) --backend=$$backend $(ARGS) || exit 1; done

@@ -9,6 +9,8 @@ export PYTEST_XDIST_AUTO_NUM_WORKERS=${PYTEST_XDIST_AUTO_NUM_WORKERS:-$((cpus + 
 pytest=(.venv/bin/python -m pytest -q -n auto --dist worksteal)
 # shellcheck disable=SC2034
 replicated=strong,quorum,eventual,strong-client,quorum-client,eventual-client
+# shellcheck disable=SC2034
+unreplicated=served,shared,tcp,tls,role,asyncio,asyncio-tcp
 dry_run=false keep_going=false failed=0
 
 # Prints a command and runs it. A failure ends the script, unless keep_going is true.

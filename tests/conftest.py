@@ -16,9 +16,9 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
-from support.backends import DURABLE, EMBEDDED, MODES, NEEDS, backend_named
+from support.backends import DURABLE, EMBEDDED, MODES, NEEDS
 from support.seeds import DEFAULT_SEED, SEED
-from support.selection import OPTIONAL_FOLDERS, chosen_backend, needs_of
+from support.selection import OPTIONAL_FOLDERS, backend_for, chosen_backend, needs_of
 from support.store import Store
 from support.waiting import DEADLINE
 
@@ -120,9 +120,9 @@ def pytest_unconfigure():
 
 @pytest.fixture
 def backend(request):
-    """The backend that --backend selects, unless the test is parametrized with backend names."""
+    """The backend that --backend selects, unless the test is parametrized, as with "tcp+cold"."""
     return (
-        backend_named(request.param)
+        backend_for(request.node, *request.param.split("+"))
         if hasattr(request, "param")
         else chosen_backend(request.node, request.config.option)
     )

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from support.waiting import eventually
 from velocity import Health, Stats
 
 FIELDS = "collections documents memory_usage disk_usage uptime cache_hits cache_misses cache_hit_ratio garbage_ratio".split()
 
 
+@pytest.mark.needs("stats")
 def test_stats_of_an_empty_database(db):
     stats = db.stats()
     assert isinstance(stats, Stats)
@@ -18,6 +21,7 @@ def test_stats_of_an_empty_database(db):
     assert 0 <= stats.garbage_ratio <= 1
 
 
+@pytest.mark.needs("stats")
 def test_counts(db):
     for name in ("a", "b", "c"):
         db.create_collection(name).put_many((f"u{n}", {"n": n}) for n in range(100))

@@ -1,4 +1,4 @@
-"""The backends that `--backend` selects: how a database is set up on each, and what each offers.
+"""The backends that `--backend` selects: the deployment of each, and what it offers.
 
 A test lists its requirements with `@pytest.mark.needs(...)`. They are capabilities, which a backend
 reports in `db.capabilities`, or traits of the way the tests set it up.
@@ -7,28 +7,36 @@ reports in `db.capabilities`, or traits of the way the tests set it up.
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import sysconfig
 import tempfile
-import uuid
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 import velocity
 import velocity.aio
-from support.cluster.clusters import free_ports
-from support.waiting import eventually
+from support.deployments import (
+    Endpoint,
+    awaited,
+    by_url,
+    embedded,
+    node,
+    role,
+    served,
+    shared,
+    tcp,
+    tls,
+    traced,
+    url_for,
+)
 from velocity._core.engine import CollectionBase
 from velocity.py.aio.database import _opens
 from velocity.py.server.session import handle_of
-from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 
 CAPABILITIES = {
     "atomic": "compare_and_swap, find_one_and_*, pop and transactions",
@@ -59,137 +67,20 @@ TRAITS = {
     "unshared": "a data directory without the files that share=True adds",
     "storage_primitives": "a subclass of StorageBackend",
 }
-NEEDS = CAPABILITIES | TRAITS
+# Every backend has these, unless a way in or a condition takes them away.
+USUAL = {
+    "all_permissions": "a client that may use any collection and administer the database",
+    "cached_plans": "cached query plans that apply from one call to the next",
+    "history": "a log that is not compacted between calls",
+    "stats": "statistics that count only the test's collections and documents",
+    "sole_writer": "a database in which only the test writes",
+    "space": "memory and disk space for large documents and queries",
+    "synchronous_api": "calls that run at once, in the caller's thread",
+}
+NEEDS = CAPABILITIES | TRAITS | USUAL
 
 MODES = ("memory-only", "memory-first", "hybrid", "persistent")
 DURABLE = MODES[1:]
-RUN = uuid.uuid4()  # temporary paths recur in later runs, but {name} must not
-TIMEOUT = 600  # seconds: three nodes share an interpreter, and many tests the machine
-
-
-@dataclass
-class Endpoint:
-    """How to get a handle of a database whose servers, if it has any, are running."""
-
-    open: Callable[[], velocity.VelocityDB]
-    open_async: Callable[[], Any]
-    has_servers: bool = False
-    owner: velocity.VelocityDB | None = None  # the database that serves the handle, if another does
-
-
-def by_opening(settings) -> Endpoint:
-    return Endpoint(partial(velocity.open, **settings), partial(velocity.aio.open, **settings))
-
-
-def by_connecting(address, owner=None, **options) -> Endpoint:
-    return Endpoint(
-        partial(velocity.connect, address, **options),
-        partial(velocity.aio.connect, address, **options),
-        has_servers=owner is not None,
-        owner=owner,
-    )
-
-
-@contextlib.contextmanager
-def embedded(settings, **more) -> Iterator[Endpoint]:
-    yield by_opening(settings | more)
-
-
-def traced(settings):
-    pytest.importorskip("opentelemetry.trace")
-    return embedded(settings, tracing=True)
-
-
-@contextlib.contextmanager
-def served(settings) -> Iterator[Endpoint]:
-    """A client of a server in this process."""
-    with velocity.open(**settings) as owner, tempfile.TemporaryDirectory() as directory:
-        address = f"unix:{directory}/socket"
-        with contextlib.closing(velocity.serve(owner, address)):
-            yield by_connecting(address, owner, default=owner.config.default)
-
-
-@contextlib.contextmanager
-def shared(settings) -> Iterator[Endpoint]:
-    """The handle of a process that does not own the directory. The owner is this process."""
-    if settings.get("read_only"):
-        yield by_opening(settings)
-        return
-    with velocity.open(**{"share": True} | settings) as owner:
-        # In the owner's process, open() would return a second handle of the owner.
-        def guest():
-            pool = SharedPool(anchored(owner.config))
-            return velocity.VelocityDB(backend=SharedBackend(owner.config, pool))
-
-        yield Endpoint(guest, _opens(guest), has_servers=True, owner=owner)
-
-
-@contextlib.contextmanager
-def short_elections() -> Iterator[None]:
-    """Waiting for the first leader would otherwise take most of a test's time."""
-    from velocity.py.cluster.raft.timing import Timing  # requires pysyncobj
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Timing, "election_timeout", 0.16)  # pysyncobj requires over three heartbeats
-        patch.setattr(Timing, "election_timeout_max", 0.3)
-        yield
-
-
-@contextlib.contextmanager
-def node(level, settings) -> Iterator[Endpoint]:
-    """One of three nodes in this process. Collections have the consistency level by default."""
-    if settings.get("read_only"):
-        yield by_opening(settings)
-        return
-    addresses = {f"n{n}": f"127.0.0.1:{port}" for n, port in enumerate(free_ports(3), 1)}
-    directory = Path(settings["data_dir"])
-
-    def settings_of(name, data_dir):
-        peers = {other: address for other, address in addresses.items() if other != name}
-        return settings | {
-            "data_dir": str(data_dir),
-            "cluster": velocity.ClusterConfig(name, addresses[name], peers),
-            "default_consistency": level,
-            "timeout": TIMEOUT,
-        }
-
-    def start():
-        with short_elections():
-            for name in ("n2", "n3"):
-                others.enter_context(velocity.open(**settings_of(name, directory.with_name(name))))
-            db = velocity.open(**settings_of("n1", directory))
-            try:
-                eventually(db.cluster.leader)
-            except BaseException:
-                db.close()
-                raise
-        return db
-
-    with contextlib.ExitStack() as others:
-        yield Endpoint(start, _opens(start), has_servers=True)
-
-
-@contextlib.contextmanager
-def client_of_node(level, settings) -> Iterator[Endpoint]:
-    with node(level, settings) as endpoint:
-        if settings.get("read_only"):
-            yield endpoint
-            return
-        with endpoint.open() as owner:
-            address, default = owner.config.cluster.listen, owner.config.default
-            yield by_connecting(address, owner, timeout=TIMEOUT, default=default)
-
-
-def url_for(template, path) -> str:
-    name = "test_" + hashlib.sha256(f"{RUN} {path}".encode()).hexdigest()[:16]
-    return template.replace("{path}", str(path)).replace("{name}", name)
-
-
-@contextlib.contextmanager
-def by_url(template, settings, **options) -> Iterator[Endpoint]:
-    """Of the settings, connect() takes only `default`."""
-    url = url_for(template, settings.get("data_dir", ""))
-    yield by_connecting(url, default=settings.get("default"), **options)
 
 
 @dataclass(frozen=True)
@@ -203,13 +94,14 @@ class Backend:
     deploy: Callable[[dict], contextlib.AbstractContextManager[Endpoint]] = field(repr=False)
     lacks: frozenset[str] = frozenset()
     modes: tuple[str, ...] = MODES
-    has_engine: bool = True  # the embedded engine stores its documents, so tests/embedded applies
+    has_engine: bool = True  # the tests of the embedded engine, in tests/embedded, apply to it
     discard: Callable[[Path], None] = field(default=lambda path: None, repr=False)
 
 
 # tantivy has no build for free-threaded interpreters.
 MISSING = frozenset({"search"} if sysconfig.get_config_var("Py_GIL_DISABLED") else ())
 CLIENT_LACKS = MISSING | {"direct_writes", "internals", "live_scans", "same_process"}
+ASYNCIO_LACKS = MISSING | {"direct_writes", "internals", "synchronous_api"}
 NODE_LACKS = MISSING | {
     "directory",
     "internals",
@@ -230,6 +122,13 @@ BACKENDS = {
         Backend("embedded", embedded, MISSING),
         Backend("traced", traced, MISSING | {"internals"}),
         Backend("served", served, CLIENT_LACKS),
+        Backend("tcp", tcp, CLIENT_LACKS, has_engine=False),
+        Backend("tls", tls, CLIENT_LACKS, has_engine=False),
+        Backend("role", role, CLIENT_LACKS | {"all_permissions"}, has_engine=False),
+        Backend("asyncio", partial(awaited, embedded), ASYNCIO_LACKS, has_engine=False),
+        Backend(
+            "asyncio-tcp", partial(awaited, tcp), ASYNCIO_LACKS | CLIENT_LACKS, has_engine=False
+        ),
         Backend("shared", shared, CLIENT_LACKS | {"unshared"}, DURABLE),
         *(
             Backend(level, partial(node, level), lacks, ("persistent",))
@@ -238,7 +137,7 @@ BACKENDS = {
         *(
             Backend(
                 f"{level}-client",
-                partial(client_of_node, level),
+                partial(node, level, as_client=True),
                 lacks | CLIENT_LACKS,
                 ("persistent",),
             )

@@ -16,7 +16,8 @@ from zlib import crc32
 
 import pytest
 
-from support.backends import EMBEDDED, MODES, NAMES, NEEDS, Backend, backend_named
+from support.backends import BACKENDS, EMBEDDED, MODES, NAMES, NEEDS, Backend, backend_named
+from support.conditions import CONDITIONS, under
 
 # Tests of the Python layer, which --modes=rest does not repeat.
 ABOVE_THE_CORE = re.compile(
@@ -52,6 +53,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--fallback-backend",
         metavar="NAME",
         help="the backend for tests whose needs no --backend meets",
+    )
+    parser.addoption(
+        "--condition",
+        choices=list(CONDITIONS),
+        help="keep the backend in this state between the calls of each conformance test",
     )
     parser.addoption(
         "--part",
@@ -127,18 +133,30 @@ def can_run(item: pytest.Item, backend: Backend) -> bool:
     return runs_on(item, backend) and backend.lacks.isdisjoint(needs_of(item))
 
 
+def backend_for(item: pytest.Item, name: str, condition: str | None = None) -> Backend:
+    if condition is None:
+        return backend_named(name)
+    if name not in BACKENDS and condition in ("cold", "full"):
+        raise pytest.UsageError(f"--condition={condition} requires a backend with our own engine")
+    return under(condition, backend_named(name), frozenset(needs_of(item)))
+
+
 def chosen_backend(item: pytest.Item, options: Namespace) -> Backend:
     """The backend of this test. Among several that can run it, a hash of its id decides."""
     names = options.backend or "embedded"
-    backends = [backend_named(name) for name in ([names] if "://" in names else names.split(","))]
+    backends = [
+        backend_for(item, name, options.condition)
+        for name in ([names] if "://" in names else names.split(","))
+    ]
     if able := [backend for backend in backends if can_run(item, backend)]:
         # The prefix makes the choice independent of --part.
         return able[part_of(f"backend {item.nodeid}", len(able)) - 1]
-    return backend_named(options.fallback_backend) if options.fallback_backend else backends[0]
+    fallback = options.fallback_backend
+    return backend_for(item, fallback, options.condition) if fallback else backends[0]
 
 
 def select(items: list[pytest.Item], options: Namespace) -> set[pytest.Item]:
-    if options.backend not in (None, EMBEDDED.name):
+    if options.condition or options.backend not in (None, EMBEDDED.name):
         items = [item for item in items if runs_on(item, chosen_backend(item, options))]
     kept = items if options.modes == "all" else sample(items, options.modes)
     number, count = options.part
@@ -154,7 +172,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     kept = select(items, config.option)
     for item in kept if config.option.backend else ():
         backend = chosen_backend(item, config.option)
-        if backend.has_engine and "same_process" in backend.lacks:
+        if backend.name in BACKENDS and "same_process" in backend.lacks:
             # A connection may be dropped with the error that ended a call.
             item.add_marker(IGNORE_DROPPED_SOCKETS)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])

@@ -8,6 +8,7 @@ from functools import partial
 
 import pytest
 
+from support.proxies import without_proxies
 from velocity import BatchOperation, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
 from velocity.py.backends.storage.pending import PENDING, metadata_of
@@ -32,7 +33,9 @@ class Subject:
         self.queue.put("ready", id="ready")
 
     def load(self, expires):
-        self.c._backend.load(self.c, make_documents([Record("a", {}, 7, 1, 1, expires)]))
+        self.c._backend.load(
+            without_proxies(self.c), make_documents([Record("a", {}, 7, 1, 1, expires)])
+        )
 
     def deletions(self):
         return [BatchOperation("delete", self.name, id) for id in "ab"]
@@ -84,7 +87,9 @@ BY_HANDLE = {
     "queue_change": lambda s: s.job.done(),
     "queue cancel": lambda s: s.queue.cancel("ready"),
     "queue purge": lambda s: s.queue.purge(),
-    "commit": lambda s: s.c._backend.apply([("delete", s.c, "a", None, None, None)]),
+    "commit": lambda s: s.c._backend.apply(
+        [("delete", without_proxies(s.c), "a", None, None, None)]
+    ),
     "put_arrow": lambda s: s.c.put_arrow(pytest.importorskip("pyarrow").table({"_id": ["c"]})),
 }
 BY_NAME = {

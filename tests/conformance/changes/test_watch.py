@@ -91,6 +91,7 @@ def test_events_of_a_large_batch_share_one_sequence_number(db, users):
     places(events)
 
 
+@pytest.mark.needs("space")
 def test_large_document_is_delivered(users):
     watch = users.watch()
     users.put("large", {"text": "x" * 3_000_000})

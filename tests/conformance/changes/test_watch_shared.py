@@ -40,7 +40,7 @@ class FirstIsLate:
         return result
 
 
-@pytest.mark.needs("ordered_batches")
+@pytest.mark.needs("synchronous_api", "ordered_batches")
 def test_task_receives_events_buffered_by_another_task(users):
     async def main():
         run = FirstIsLate()
@@ -55,6 +55,7 @@ def test_task_receives_events_buffered_by_another_task(users):
     run_async(main())
 
 
+@pytest.mark.needs("synchronous_api")
 def test_close_wakes_a_task_that_is_about_to_wait(users):
     async def main():
         run = FirstIsLate()

@@ -67,7 +67,7 @@ def test_drop(db):
         db["users"]
 
 
-@pytest.mark.needs("atomic")
+@pytest.mark.needs("all_permissions", "atomic")
 def test_handle_of_a_dropped_collection_raises_not_found(db):
     users = db.create_collection("users")
     users.insert("a", {"n": 1})
@@ -111,6 +111,7 @@ def test_collections_are_isolated(db):
     assert contents(two) == {"a": (1, {"n": 2}), "b": (1, {"n": 3})}
 
 
+@pytest.mark.needs("all_permissions")
 def test_collections_survive_a_reopen(durable):
     db = durable.open()
     for name in ("users", "jobs", "empty", "gone", "name with spaces / and \N{SNOWMAN}"):
@@ -150,6 +151,7 @@ def test_consistency_levels_survive_a_reopen(durable):
 
 
 @pytest.mark.parametrize("name", ["", 5, None, b"users", "\ud800", "x" * 100_000], ids=repr)
+@pytest.mark.needs("all_permissions")
 def test_invalid_collection_name_is_rejected(name, db):
     with pytest.raises((VelocityError, TypeError)) as caught:
         db.create_collection(name)
@@ -168,6 +170,7 @@ def test_unknown_consistency_level_is_rejected(db):
     ["a", "a" * 100, "user data", "ü/ö", "..", "\N{PILE OF POO}", "line\nbreak", "nul\0"],
     ids=ascii,
 )
+@pytest.mark.needs("all_permissions")
 def test_unusual_name_survives_a_reopen_or_is_rejected(name, durable):
     db = durable.open()
     try:

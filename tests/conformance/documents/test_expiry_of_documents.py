@@ -130,6 +130,7 @@ def test_expiry_survives_a_reopen(durable):
     assert durable.reopen()["users"]["short"].fields == {"again": True}
 
 
+@pytest.mark.needs("stats")
 def test_documents_expire_while_the_database_is_closed(durable):
     db = durable.open()
     users = db.create_collection("users")

@@ -119,7 +119,7 @@ def test_numeric_arguments_accept_numpy_scalars(db, numbers):
     assert numbers["list"]["b"] is True
 
 
-@pytest.mark.needs("atomic", "search", "sequence_numbers", "watch")
+@pytest.mark.needs("history", "atomic", "search", "sequence_numbers", "watch")
 def test_schemas_search_and_transact_accept_numpy_scalars(db):
     two = numpy.int64(2)
     schema = Schema("texts").add_field("text", FieldType.STRING, fulltext=True)

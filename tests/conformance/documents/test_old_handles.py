@@ -42,6 +42,7 @@ def db(durable, backend):
 
 
 @pytest.mark.parametrize("change", RENAMES)
+@pytest.mark.needs("sole_writer", "all_permissions")
 def test_every_call_raises_and_changes_nothing(db, durable, change):
     subject = Subject(durable.open(), "c")
     db.create_collection("spare").put("a", {"n": 1})
@@ -85,7 +86,7 @@ def test_open_scans_and_cursors_end(db, durable, users):
                     next(reader)
 
 
-@pytest.mark.needs("watch")
+@pytest.mark.needs("history", "watch")
 @pytest.mark.needs("storage_primitives")
 def test_a_change_stream_ends_and_resumes_under_the_new_name(db, durable, users):
     other = durable.open()

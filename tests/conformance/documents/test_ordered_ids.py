@@ -80,6 +80,7 @@ def test_batch_that_deletes_and_reinserts_ids_keeps_the_order(db):
     assert ids_of(users) == sorted(expected)
 
 
+@pytest.mark.needs("space")
 def test_scan_sees_writes_ahead_of_it_and_yields_each_id_once(db):
     users = begin(db, 1000)
     scan = users.scan()

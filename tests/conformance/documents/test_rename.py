@@ -59,7 +59,7 @@ def state(collection):
     return contents(collection), times, indexes, collection.schema, collection.consistency
 
 
-@pytest.mark.needs("unique_indexes")
+@pytest.mark.needs("all_permissions", "unique_indexes")
 def test_a_collection_keeps_everything_but_its_name(durable):
     db = durable.open()
     old = db.create_collection("old", SCHEMA)
@@ -138,6 +138,7 @@ def test_a_collection_gets_its_name_back(db, users):
     assert db.put("users", "a", {}) == 2 and db["users"] is db["users"]
 
 
+@pytest.mark.needs("all_permissions")
 def test_a_rename_that_fails_changes_nothing(db, users):
     db.create_collection("taken")
     for old, new, error in [
@@ -169,6 +170,7 @@ INSERTS = {
 
 
 @pytest.mark.parametrize("insert", INSERTS)
+@pytest.mark.needs("all_permissions")
 def test_only_one_of_several_renames_succeeds_and_no_write_is_lost(scratch, insert):
     db = scratch.open()
     old, writing = db.create_collection("old"), threading.Event()

@@ -90,6 +90,7 @@ def test_loop_can_write_each_document_of_its_own_scan(db):
     assert len(jobs) == 0
 
 
+@pytest.mark.needs("synchronous_api")
 def test_scan_raises_after_drop_or_close(scratch):
     db = scratch.open()
     jobs = filled(db)
@@ -106,6 +107,7 @@ def test_scan_raises_after_drop_or_close(scratch):
         next(other)
 
 
+@pytest.mark.needs("synchronous_api")
 def test_threads_share_a_scan(db):
     jobs = filled(db)
     scan = jobs.scan()

@@ -300,6 +300,7 @@ def test_collection_copies_its_schema(db):
     assert list(people.schema.fields) == ["a"]
 
 
+@pytest.mark.needs("all_permissions")
 def test_error_message_keeps_long_names_and_the_cause(db):
     long = "n" * 1000
     people = db.create_collection("c" * 255, Schema().add_field(long, "int"))

@@ -85,6 +85,7 @@ def silent():
         yield
 
 
+@pytest.mark.needs("synchronous_api")
 def test_habits_warn_on_a_collection_and_on_the_database(db):
     for name, args, kwargs, pattern in HABITS + COLLECTION_HABITS:
         with warns(pattern):
@@ -97,7 +98,7 @@ def test_habits_warn_on_a_collection_and_on_the_database(db):
             getattr(db, name)("users", *args, **kwargs)
 
 
-@pytest.mark.needs("queries_in_transactions")
+@pytest.mark.needs("synchronous_api", "queries_in_transactions")
 def test_habits_warn_in_a_transaction(db):
     with db.transaction() as tx:
         for name, args, kwargs, pattern in HABITS:
@@ -131,6 +132,7 @@ def test_habits_warn_with_asyncio(scratch):
     run_async(main())
 
 
+@pytest.mark.needs("synchronous_api")
 def test_the_results_are_those_of_earlier_releases(db):
     """A server or a node that made the same call here would raise the warning as an error."""
     users = db["users"]
@@ -157,6 +159,7 @@ def test_sort_cannot_be_passed_twice(db):
         db["users"].find({}, "a", sort="b")
 
 
+@pytest.mark.needs("synchronous_api")
 def test_a_write_that_bypasses_an_open_transaction_warns(db):
     users = db["users"]
     with db.transaction() as tx:
@@ -192,6 +195,7 @@ def test_other_calls_in_and_around_a_transaction_do_not_warn(db):
         users.put("after the blocks", {})
 
 
+@pytest.mark.needs("synchronous_api")
 def test_a_block_in_a_context_manager_counts(db):
     @contextmanager
     def unit_of_work():

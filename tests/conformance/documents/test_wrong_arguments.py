@@ -95,7 +95,12 @@ DATABASE_CALLS = {
 
 
 @pytest.mark.parametrize(
-    "name", cases(DATABASE_CALLS, atomic=["then", "compare", "version", "exists", "id"])
+    "name",
+    cases(
+        DATABASE_CALLS,
+        all_permissions=["compare"],
+        atomic=["then", "compare", "version", "exists", "id"],
+    ),
 )
 def test_database_rejects_wrong_argument_types(name, db, users):
     call, error, message = DATABASE_CALLS[name]
@@ -125,7 +130,11 @@ TRANSACTION_CALLS = {
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize(
     "name",
-    cases(TRANSACTION_CALLS, queries_in_transactions=["counted collection", "scanned collection"]),
+    cases(
+        TRANSACTION_CALLS,
+        synchronous_api=["scanned collection"],
+        queries_in_transactions=["counted collection", "scanned collection"],
+    ),
 )
 def test_transaction_rejects_wrong_argument_types(name, db, users):
     call, message = TRANSACTION_CALLS[name]
@@ -144,6 +153,7 @@ def test_scan_accepts_a_huge_limit(db, users):
         assert len(list(tx.scan("users", limit=10**30))) == 3
 
 
+@pytest.mark.needs("all_permissions")
 def test_batch_rejects_items_that_are_not_operations(db):
     with pytest.raises(QueryError, match="operation 0: expected a BatchOperation, got tuple"):
         db.batch([("put", "users", "a", {})])

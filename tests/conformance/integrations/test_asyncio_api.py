@@ -113,6 +113,7 @@ def test_transactions(store):
     run_async(main())
 
 
+@pytest.mark.needs("all_permissions")
 def test_calls_raise_after_close(store):
     async def main():
         db = await store.open_async()

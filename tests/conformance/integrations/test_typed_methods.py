@@ -152,7 +152,7 @@ def test_transaction(db, jobs):
     assert jobs[id].n == 2
 
 
-@pytest.mark.needs("watch")
+@pytest.mark.needs("history", "watch")
 def test_change_stream_continues_after_an_invalid_document(jobs):
     with jobs.watch() as changes:
         jobs.untyped.put("bad", {})
@@ -200,6 +200,7 @@ def test_asyncio(scratch):
     run_async(main())
 
 
+@pytest.mark.needs("synchronous_api")
 def test_usage_warnings_point_to_the_caller(db, jobs):
     jobs.put("a", Job(1))
     jobs.find({}, sort={"n": 1})

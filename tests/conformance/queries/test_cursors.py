@@ -55,6 +55,7 @@ def test_results_equal_those_of_aggregate(jobs):
         assert list(jobs.aggregate_cursor(pipeline, batch_size=64)) == jobs.aggregate(pipeline)
 
 
+@pytest.mark.needs("synchronous_api")
 def test_fetchmany_and_close(db, jobs):
     with jobs.cursor(sort="n", batch_size=4) as cursor:
         assert [each["n"] for each in cursor.fetchmany(6)] == list(range(6))

@@ -89,6 +89,7 @@ def test_foreign_field_matches_like_a_filter(db):
         assert {each["_id"] for each in found["m"]} == filtered
 
 
+@pytest.mark.needs("all_permissions")
 def test_missing_collection_is_treated_as_empty(db):
     here = db.create_collection("here")
     here.put("one", {"a": 1})

@@ -29,6 +29,7 @@ def test_total_ignores_later_mutation_of_the_filter(users):
     assert found.has_more and found.total == 2
 
 
+@pytest.mark.needs("cached_plans")
 def test_pages_are_consistent_with_a_plan_cached_for_other_values(users):
     """All pages use the cached plan, although another index suits these values better."""
     users.put_many((f"u{n}", {"a": n * 7 % 100, "b": min(n % 90, 25)}) for n in range(1500))

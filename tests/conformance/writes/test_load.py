@@ -11,6 +11,8 @@ import velocity
 from support.waiting import DEADLINE
 from velocity._core.engine import make_documents
 
+pytestmark = pytest.mark.needs("all_permissions")
+
 HOUR = 3600 * 10**9
 NOW = time.time_ns()
 PAST = NOW - 1000 * HOUR
@@ -91,7 +93,7 @@ def test_unique_indexes_are_enforced(scratch):
         users.put("c", {"name": "y"})
 
 
-@pytest.mark.needs("watch")
+@pytest.mark.needs("history", "watch")
 def test_change_streams_deliver_and_resume(scratch):
     db = scratch.open()
     users = db.create_collection("users")

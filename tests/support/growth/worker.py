@@ -11,14 +11,13 @@ from contextlib import closing
 from pathlib import Path
 from subprocess import PIPE
 
-from support.backends import Backend
+from support.backends import Backend, backend_named
 from support.growth.cases import CASES
 from support.growth.controls import CONTROLS
 from support.growth.counts import SIZES, Counts
 from support.growth.dataset import Dataset
 from support.growth.expectations import is_cluster
 from support.growth.meter import Meter
-from support.growth.tcp import backend_named
 from support.processes.children import TESTS
 from support.processes.programs import Program
 from support.waiting import DEADLINE, read_some

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from importlib.util import find_spec
-from typing import Any
+from typing import Any, TypedDict
 
 from support.waiting import DEADLINE
 from support.watching import plain
@@ -27,6 +27,8 @@ from velocity import (
     QueryResult,
     Schema,
     TransactResult,
+    TypedCASResult,
+    TypedResult,
     VelocityDB,
 )
 from velocity.py.api.methods import METHODS, Method, Target
@@ -65,6 +67,7 @@ NOT_COMPARED = {
 
 COLLECTIONS = ("plain", "typed")  # always there
 TRANSIENT = "transient"  # created and dropped
+NAMES = (*COLLECTIONS, TRANSIENT)
 IDS = ("a", "ab", "b", "c", "d", "e", "é", "z")
 VALUES = (None, True, 0, 1, 2.5, "", "x", b"x", [], [1, "x"], {"k": 1})
 VALUES += (datetime(2026, 1, 2, tzinfo=timezone.utc),)
@@ -72,6 +75,13 @@ WORDS = ("red fox", "red", "blue fox", "green")
 # Invalid for nearly every parameter. None is missing because it is a valid sort, an open order.
 # The float is a valid ttl, so it must outlast the test.
 INVALID = (-1, 100_000.5, b"x", "\ud800", {"$nope": 1}, [[-1]], {1}, -(2**70))
+
+
+class Fields(TypedDict, total=False):
+    n: int
+    v: Any
+    text: str
+    tags: list[int]
 
 
 def schema(unique=False) -> Schema:
@@ -84,9 +94,9 @@ def comparable(value: Any) -> Any:
     match value:
         case Document():
             return "Document", value.id, value.version, bool(value.expires), repr(value.to_dict())
-        case QueryResult():
+        case QueryResult() | TypedResult():
             return comparable(value.documents), value.has_more, value.total
-        case CASResult():
+        case CASResult() | TypedCASResult():
             return value.success, value.version, repr(value.current_value)
         case TransactResult():
             return value.succeeded, comparable(value.results)
@@ -126,12 +136,16 @@ def given(*args, **kwargs) -> Arguments:
 
 @dataclass(frozen=True)
 class Call:
-    """by_name: call the database's method, with the collection's name first."""
+    """by_name: call the database's method, with the collection's name first.
+
+    typed: call a typed handle of the collection instead.
+    """
 
     method: Method
     collection: str | None
     by_name: bool
     arguments: Arguments
+    typed: bool = False
 
     def __str__(self) -> str:
         handle = "db" if self.collection is None else f"db[{self.collection!r}]"
@@ -143,7 +157,9 @@ class Call:
         args, kwargs = copy.deepcopy((self.arguments.args, self.arguments.kwargs))
         try:
             handle = db if self.collection is None else db[self.collection]
-            if self.by_name:
+            if self.typed and self.collection is not None:
+                result = self.method.invoke(db.collection(self.collection, Fields), *args, **kwargs)
+            elif self.by_name:
                 result = getattr(db, self.method.name)(self.collection, *args, **kwargs)
             else:
                 result = self.method.invoke(handle, *args, **kwargs)
@@ -292,7 +308,10 @@ class Draw(random.Random):
         places = [(args, n) for n in range(len(args))] + [(kwargs, name) for name in kwargs]
         if places:
             container, key = self.choice(places)
-            container[key] = self.choice(INVALID)
+            invalid = self.choice(INVALID)
+            # A limited role is refused a name before the name is validated.
+            if not ("all_permissions" in self.lacks and container[key] in NAMES):
+                container[key] = invalid
         return replace(arguments, args=tuple(args), kwargs=kwargs)
 
 
@@ -318,7 +337,7 @@ def watch(draw):
             seen = [changes.next(DEADLINE)]
             if seen[0].kind != "delete":  # which passes every filter on fields
                 seen.append(changes.next(DEADLINE))
-        return plain(seen)
+        return plain(getattr(event, "untyped", event) for event in seen)
 
     return given(draw.one(None, {"n": {"$gte": draw.n()}})).then(events)
 

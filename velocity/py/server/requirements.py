@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, cast
 
-from velocity._core.errors import QueryError
+from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
 from velocity.py.api.methods import Access, Target
 from velocity.py.config.access import Role
@@ -29,7 +29,7 @@ _CONDITIONS = ("check", "unchanged", "unwritten")  # the operations of a commit 
 
 
 def requirements(call: WireCall, default: Default | None) -> Iterable[Requirement]:
-    """Return all that a call requires. Raises QueryError if it is malformed.
+    """Return all that a call requires. Raises QueryError or SchemaError if it is malformed.
 
     `default` is the database's, which may convert parts of a pipeline.
     """
@@ -47,7 +47,7 @@ def requirements(call: WireCall, default: Default | None) -> Iterable[Requiremen
 
 def _name(name: Any) -> str:
     if type(name) is not str:
-        raise QueryError(f"collection name must be a string, got {type(name).__name__}")
+        raise SchemaError(f"collection name must be a string, got {type(name).__name__}")
     return name
 
 

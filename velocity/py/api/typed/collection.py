@@ -301,7 +301,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             NotFoundError: The collection is empty.
         """
-        taken = self._atomic("popitem", lambda of: take(of, of.find_one, self._convert))
+        taken = self._atomic(
+            "popitem", lambda of: take(of, lambda: next(of.scan(limit=1), None), self._convert)
+        )
         if taken is None:
             raise NotFoundError(f"collection {self._name!r} is empty")
         return taken
