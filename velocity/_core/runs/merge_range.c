@@ -7,6 +7,7 @@ typedef struct {
 } bound;
 
 static bound bound_of(uint32_t keyspace, const uint8_t *key, uint32_t size) {
+    vel_assert(size <= BTREE_KEY_MAX);
     bound b = {.size = KEYSPACE_ID_SIZE + size};
     store_u32(b.key, __builtin_bswap32(keyspace));
     if (size) memcpy(b.key + KEYSPACE_ID_SIZE, key, size);
@@ -53,6 +54,12 @@ static vel_status read_keys(merge_iter *c, const bound *end, const bound *key, u
 vel_status merge_iter_read_range(merge_iter *c, uint32_t keyspace, const btree_unloaded *unloaded,
                                  const uint8_t *key, uint32_t size, bool below, uint64_t count,
                                  merge_range *out, vel_error *error) {
+    /* A query's bound may be longer than any key. No key lies between it and its prefix, so a range
+     * that extends past the prefix covers it. It cannot itself be the end of a range. */
+    if (size > BTREE_KEY_MAX) {
+        size = BTREE_KEY_MAX;
+        below = false;
+    }
     bound low = bound_of(keyspace, unloaded->low, unloaded->low_size), first = low;
     bound high = unloaded->ends ? bound_of(keyspace + 1, NULL, 0)
                            : bound_of(keyspace, unloaded->high, unloaded->high_size);
