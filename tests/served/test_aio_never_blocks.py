@@ -277,3 +277,19 @@ def test_a_watch_that_is_closed_dropped_or_invalid(opened):
                 assert await items.count() == 3
 
     run(main())
+
+
+def test_a_watch_that_opens_promptly_is_open_when_the_call_returns(opened, monkeypatch):
+    monkeypatch.setattr("velocity.py.aio.watch.OPENING_WAIT", DEADLINE)
+
+    async def main():
+        async with opened() as (scene, _):
+            items = await scene.collection()
+            with pytest.raises(velocity.HistoryLostError):
+                items.watch(since=2**62)
+            watch = items.watch()
+            items._sync.put("other", {})  # which does not wait for the opening
+            assert (await watch.next(DEADLINE)).id == "other"
+            await watch.close()
+
+    run(main())

@@ -25,6 +25,7 @@ from velocity.py.runtime.runner import Runner
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import BackgroundThread
 
+OPENING_WAIT = 0.1  # seconds for which watch() waits before it leaves the opening to the background
 WAIT = 1.0  # seconds between checks of the main thread during a wait
 
 _Run = Callable[[Callable[[], int | None]], Coroutine[Any, Any, int | None]]
@@ -32,7 +33,11 @@ _WaitRequest = tuple[Watch, int, "asyncio.Future[None]"]  # with the sequence nu
 
 
 class WatchOpening:
-    """Opens a watch on the executor. Later calls wait for that, so the watch sees their writes."""
+    """Opens a watch on the executor. Later calls wait for that, so the watch sees their writes.
+
+    `watch()` cannot be awaited, yet its callers expect its errors and every later write, also of
+    other handles. It therefore waits briefly, unless an earlier opening is already overdue.
+    """
 
     def __init__(self, open: Callable[[], Watch], runner: Runner) -> None:
         self.watch: Watch | None = None
@@ -41,8 +46,11 @@ class WatchOpening:
         )
         self._barrier, self._barriers, self._is_freed = threading.Event(), runner.barriers, False
         detect_fork()
+        wait = 0 if self._barriers else OPENING_WAIT
         self._barriers.add(self._barrier)
         runner.start(lambda: self._open(open))
+        if self._barrier.wait(wait) and self.watch is None:
+            raise self.error
 
     def _open(self, open: Callable[[], Watch]) -> None:
         try:
@@ -72,8 +80,8 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     Cancelling a task that waits for an event loses no events. Call `close` when you are done, or
     use the stream in an `async with` block.
 
-    A stream that must wait for a server or a lock opens in the background. Entering the block and
-    `next` wait for that, and raise its errors.
+    A stream that must wait more than 0.1 seconds for a server or a lock opens in the background.
+    Entering the block and `next` wait for that, and raise its errors.
     """
 
     def __init__(self, watch: Watch | WatchOpening, run: _Run) -> None:
