@@ -48,6 +48,11 @@ def test_the_fence_rises_across_a_restart(durable):
     assert again.acquire(DEADLINE) and again.fence > lock.fence
 
 
+def test_checking_a_lock_writes_nothing(scratch):
+    db = scratch.open()
+    assert not db.lock("a").locked() and db.list_collections() == []
+
+
 def test_invalid_arguments(scratch):
     db = scratch.open()
     for name in ("", "x" * 256, None):

@@ -6,7 +6,7 @@ import os
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from velocity._core.errors import ConfigError
+from velocity._core.errors import ConfigError, NotFoundError
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECONDS_MIN, Seconds, checked_topic, duration
 from velocity.py.api.queue.catalog import LOCKS, open_queue
@@ -88,8 +88,8 @@ class Lock:
         """
         return bool(self._acquire(wait, renew))
 
-    def _locks(self) -> Queue:
-        return open_queue(self._db, LOCKS, self._lease)
+    def _locks(self, create: bool = True) -> Queue:
+        return open_queue(self._db, LOCKS, self._lease, create=create)
 
     def _acquire(
         self, wait: Seconds | None, renew: bool, limits: Limits | None = None
@@ -120,5 +120,8 @@ class Lock:
 
     def locked(self) -> bool:
         """Return whether any holder has the lock at this moment."""
-        job = self._locks().get(self._name)
+        try:
+            job = self._locks(create=False).get(self._name)
+        except NotFoundError:  # no lock has been acquired yet
+            return False
         return job is not None and job.state == "held"
