@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import velocity
 from support.proxies import Layer
-from support.waiting import DEADLINE, join
+from support.waiting import DEADLINE, join, run_async
 from velocity.py.aio.wrappers import AsyncWrapper
 from velocity.py.api.methods import METHODS
 
@@ -44,7 +44,7 @@ class Awaiting(Layer):
                 return None, error
 
         if self._loop.is_closed():
-            result, error = asyncio.run(asyncio.wait_for(outcome(), DEADLINE))
+            result, error = run_async(outcome())
         else:
             result, error = asyncio.run_coroutine_threadsafe(outcome(), self._loop).result(DEADLINE)
         if error is not None:

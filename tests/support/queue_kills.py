@@ -73,7 +73,8 @@ class Workers:
             db.create_collection("effects", consistency="strong")
             db.create_collection("fences", consistency="strong").put("highest", {"fence": 0})
             db.queue("jobs").put_many([chain, 0] for chain in range(CHAINS))
-            db.lock("lock").locked()
+            with db.lock("lock"):  # creates the collection of locks
+                pass
         self.processes = [self._start() for _ in range(count)]
 
     def __enter__(self) -> Workers:
