@@ -94,7 +94,8 @@ class Backend:
     deploy: Callable[[dict], contextlib.AbstractContextManager[Endpoint]] = field(repr=False)
     lacks: frozenset[str] = frozenset()
     modes: tuple[str, ...] = MODES
-    has_engine: bool = True  # the tests of the embedded engine, in tests/embedded, apply to it
+    has_engine: bool = True  # the embedded engine stores its documents
+    api_only: bool = False  # it runs the tests of the public API, but not those of tests/embedded
     discard: Callable[[Path], None] = field(default=lambda path: None, repr=False)
 
 
@@ -122,13 +123,11 @@ BACKENDS = {
         Backend("embedded", embedded, MISSING),
         Backend("traced", traced, MISSING | {"internals"}),
         Backend("served", served, CLIENT_LACKS),
-        Backend("tcp", tcp, CLIENT_LACKS, has_engine=False),
-        Backend("tls", tls, CLIENT_LACKS, has_engine=False),
-        Backend("role", role, CLIENT_LACKS | {"all_permissions"}, has_engine=False),
-        Backend("asyncio", partial(awaited, embedded), ASYNCIO_LACKS, has_engine=False),
-        Backend(
-            "asyncio-tcp", partial(awaited, tcp), ASYNCIO_LACKS | CLIENT_LACKS, has_engine=False
-        ),
+        Backend("tcp", tcp, CLIENT_LACKS, api_only=True),
+        Backend("tls", tls, CLIENT_LACKS, api_only=True),
+        Backend("role", role, CLIENT_LACKS | {"all_permissions"}, api_only=True),
+        Backend("asyncio", partial(awaited, embedded), ASYNCIO_LACKS, api_only=True),
+        Backend("asyncio-tcp", partial(awaited, tcp), ASYNCIO_LACKS | CLIENT_LACKS, api_only=True),
         Backend("shared", shared, CLIENT_LACKS | {"unshared"}, DURABLE),
         *(
             Backend(level, partial(node, level), lacks, ("persistent",))
@@ -169,6 +168,7 @@ def url_backend(url: str) -> Backend:
         MISSING | lacks,
         ("persistent" if durable else "memory-only",),
         has_engine=False,
+        api_only=True,
     )
 
 

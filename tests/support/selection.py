@@ -123,7 +123,7 @@ def runs_on(item: pytest.Item, backend: Backend) -> bool:
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
-    applies = backend.has_engine or not {CONFORMANCE, COLONYOS, GROWTH}.isdisjoint(
+    applies = not backend.api_only or not {CONFORMANCE, COLONYOS, GROWTH}.isdisjoint(
         item.path.parents
     )
     return applies and "backend" in item.fixturenames and modes <= set(backend.modes)

@@ -41,7 +41,7 @@ def under(name: str, backend: Backend, needs: frozenset[str] = frozenset()) -> B
         deploy=deploy,
         lacks=backend.lacks | kind.lacks | {"internals"},
         modes=kind.modes_of(backend),
-        has_engine=False,
+        api_only=True,
         discard=lambda path: (kind.discard(path), backend.discard(path)),
     )
 
