@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.backends import engine_collection
+from velocity.py.embedded.queries import SMALL_COLLECTION
 
 numpy = pytest.importorskip("numpy")
 UTC = timezone.utc
@@ -212,3 +213,13 @@ def test_filters_on_ids(users):
     assert sorted(users.column("_id", {"$or": [{"_id": "u1"}, {"n": 2}]})) == ["u1", "u2"]
     table = users.to_arrow(["n"], {"_id": {"$in": ["u1", "u2", "x"]}})
     assert sorted(table.to_pydict()["n"]) == [1, 2]
+
+
+@pytest.mark.needs("internals")
+def test_a_selective_index_does_not_change_the_order_of_columns(scratch):
+    pytest.importorskip("pyarrow")
+    users = scratch.open().create_collection("users")
+    users.put("first", {"a": -1, "b": -1})
+    users.put_many((str(n), {"b": n, "a": n}) for n in range(SMALL_COLLECTION))
+    users.create_index("a")
+    assert users.to_arrow(filter={"a": 3}).column_names == ["_id", "a", "b"]

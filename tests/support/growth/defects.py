@@ -26,6 +26,12 @@ def on_mongodb(backend: Backend) -> bool:
 
 DEFECTS = (
     Defect(
+        "the core reads columns only by a scan, and a copy of the matches would reorder the fields",
+        lambda backend: "internals" not in backend.lacks,
+        SCAN | {"memory"},
+        ("to_arrow without fields",),
+    ),
+    Defect(
         "no index provides an order that ends in _id, so a page sorts all matches",
         on_engine,
         SCAN | {"memory"},

@@ -17,7 +17,7 @@ from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import Queries
-from velocity.py.language.id_field import ID
+from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import Project
 from velocity.py.values.ids import new_id
 
@@ -81,9 +81,15 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return search(self, text, fields, limit)
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
-        if isinstance(filter, Mapping) and not self._prefers_scan(self._plain_filter(filter)):
-            return super()._columnar(call, filter, fields)
-        return self, filter
+        from velocity.py.embedded.columns import names_needed
+
+        if not isinstance(filter, Mapping):
+            return self, filter
+        if names_needed(fields) is None:  # a copy would lose the collection's order of fields
+            copies = names_id(filter)  # encoded documents have no "_id"
+        else:
+            copies = not self._prefers_scan(self._plain_filter(filter))
+        return super()._columnar(call, filter, fields) if copies else (self, filter)
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         if remaining() is not None:  # the source is read within the limit, before any write

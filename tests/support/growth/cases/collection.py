@@ -172,9 +172,10 @@ BY_FILTER = {
 COLUMNS = {
     "column": Indexed(lambda d: len(d.users.column("m", ten(d))) == 10),
     "column all": Case(lambda d: len(d.users.column("m")), LINEAR),
-    "to_arrow": Indexed(lambda d: len(d.users.to_arrow(filter=ten(d))) == 10),
+    "to_arrow": Indexed(lambda d: len(d.users.to_arrow(["m"], ten(d))) == 10),
+    "to_arrow without fields": Indexed(lambda d: len(d.users.to_arrow(filter=ten(d))) == 10),
     "to_arrow all": Case(lambda d: len(d.users.to_arrow(["m"])), LINEAR),
-    "to_pandas": Indexed(lambda d: len(d.users.to_pandas(filter=ten(d))) == 10),
+    "to_pandas": Indexed(lambda d: len(d.users.to_pandas(["m"], ten(d))) == 10),
     "put_arrow": Case(lambda d: d.users.put_arrow(d.prepared, "key"), before=one_row),
 }
 DEFINITION = {
