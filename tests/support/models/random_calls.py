@@ -78,6 +78,7 @@ INVALID = (-1, 100_000.5, b"x", "\ud800", {"$nope": 1}, [[-1]], {1}, -(2**70))
 
 
 class Fields(TypedDict, total=False):
+    m: int
     n: int
     v: Any
     text: str
@@ -211,10 +212,10 @@ class Draw(random.Random):
     def unique(self) -> bool:
         return self.random() < 0.2 and "unique_indexes" not in self.lacks
 
-    def change(self) -> dict:
+    def change(self, counter="n") -> dict:
         return self.one(
             self.fields(),
-            {"$inc": {"n": 1}},
+            {"$inc": {counter: 1}},
             {"$set": {"v": self.choice(VALUES)}, "$unset": {"text": 1}},
             {"$push": {"tags": self.n()}},
             {"$max": {"n": self.n()}},
@@ -418,8 +419,9 @@ GENERATORS = {
         d.filter(), d.change(), d.sort(), return_new=d.flag(), fields=d.projection(), ttl=d.ttl()
     ),
     "find_one_and_delete": lambda d: given(d.filter(), d.sort(), fields=d.projection()),
+    # Whether incrementing several unique values succeeds depends on the order of the matches.
     "update_where": lambda d: d.one(
-        given(d.filter(), d.change()), given({"_id": d.id()}, d.change(), upsert=True)
+        given(d.filter(), d.change("m")), given({"_id": d.id()}, d.change(), upsert=True)
     ),
     "delete_where": lambda d: given(d.filter(), limit=d.one(None, 0, 100)),
     "column": lambda d: given(d.one("n", "text"), d.filter()).then(
