@@ -255,6 +255,6 @@ def test_an_increment_beyond_the_range_of_a_float_reports_its_field():
     with velocity.open() as db:
         c = db.create_collection("c")
         c.put("d", {"f": 0.5})
-        with pytest.raises(velocity.QueryError, match=r"\$inc 'f': .* out of range") as caught:
+        with pytest.raises(OverflowError, match=r"\$inc 'f': .* out of range"):
             c.update_where({}, {"$inc": {"f": 10**400}})
-        assert isinstance(caught.value, OverflowError) and c["d"] == {"f": 0.5}
+        assert c["d"] == {"f": 0.5}

@@ -5,7 +5,6 @@ from datetime import timedelta
 from typing import IO, Any, NoReturn, TypeVar, final, overload
 
 from velocity._core.document import Document
-from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity._core.foreign import Default, Fields, TimeToLive
 
@@ -528,9 +527,6 @@ class QueryBase(QueryExecutor):
 
 def as_pair(pair: Any) -> tuple[str, Fields]:
     """Convert an item of put_many to (id, fields). Raises SchemaError."""
-
-class FloatRangeError(OverflowError, QueryError):
-    """A sum exceeds the range of a float. Clients receive it as its first base class."""
 
 class EditDeclinedError(Exception):
     """The core does not apply an update with operators. Nothing was changed, and the caller must

@@ -10,10 +10,6 @@ cdef extern from "python/pyedit.h":
     int edits_encode(object update, vel_names *names, vel_buffer *out) except -1
 
 
-class FloatRangeError(OverflowError, QueryError):
-    """A sum exceeds the range of a float. Clients receive it as its first base class."""
-
-
 class EditDeclinedError(Exception):
     """The core does not apply an update with operators. Nothing was changed, and the caller must
     use the general path, which also reports errors.
@@ -129,5 +125,5 @@ cdef object incremented(Document document, str name, amount):
     try:
         new = PyNumber_Add(old, amount)  # Cython's own addition skips an int 0, and so keeps -0.0
     except OverflowError:
-        raise FloatRangeError(f"$inc {name!r}: the result is out of range for a float") from None
+        raise OverflowError(f"$inc {name!r}: the result is out of range for a float") from None
     return new if type(new) is float or new.bit_length() < 64 else None
