@@ -228,8 +228,8 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         """Like the wrapper `claims`: a cancelled task still gets the document that it has taken."""
         runner, collection = self._runner, self._sync.untyped
         is_local = runner.inline is not None and not collection._intercepts
-        is_short = name != "popitem" and are_small([*args, *kwargs.values()])
-        if is_local and is_short and not runner.barriers:
+        may_run_inline = is_local and name != "popitem" and not runner.barriers
+        if may_run_inline and are_small([*args, *kwargs.values()]):
             runner.calls_left -= 1
             if runner.calls_left <= 0 and runner.must_yield():
                 await asyncio.sleep(0)
