@@ -75,6 +75,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def parameters_of(item: pytest.Item) -> dict[str, object]:
+    return item.callspec.params if hasattr(item, "callspec") else {}
+
+
 def mode_and_case(item: pytest.Item) -> tuple[str, str]:
     """Return the storage mode in the item's parameters, or "", and the other parameters."""
     parameters = item.callspec.id if hasattr(item, "callspec") else ""
@@ -121,7 +125,7 @@ def needs_of(item: pytest.Item) -> list[str]:
 
 def runs_on(item: pytest.Item, backend: Backend) -> bool:
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
-    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    parameters = parameters_of(item)
     modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
     applies = not backend.api_only or not {CONFORMANCE, COLONYOS, GROWTH}.isdisjoint(
         item.path.parents
@@ -172,7 +176,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     kept = select(items, config.option)
     for item in kept if config.option.backend else ():
         backend = chosen_backend(item, config.option)
-        if backend.name in BACKENDS and "same_process" in backend.lacks:
+        if backend.has_engine and "same_process" in backend.lacks:
             # A connection may be dropped with the error that ended a call.
             item.add_marker(IGNORE_DROPPED_SOCKETS)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])

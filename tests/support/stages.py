@@ -68,10 +68,6 @@ def file_of(item: pytest.Item) -> str:
     return item.nodeid.partition("::")[0]
 
 
-def parameters(item: pytest.Item) -> dict[str, object]:
-    return item.callspec.params if hasattr(item, "callspec") else {}
-
-
 def is_possible(item: pytest.Item) -> bool:
     """The subclasses of StorageBackend have only one storage mode."""
     mode, _ = selection.mode_and_case(item)
@@ -90,7 +86,7 @@ def executed(
         options, offered = argparse.Namespace(**vars(options) | {"backend": "sqlite"}), {"watch"}
     for item in selection.select(items, options):
         backend = selection.chosen_backend(item, options)
-        if "backend" in parameters(item):  # the test names its own
+        if "backend" in selection.parameters_of(item):  # the test names its own
             if options.backend is None:
                 yield item, False
         elif (backend.lacks - offered).isdisjoint(selection.needs_of(item)):
@@ -121,7 +117,7 @@ def omissions(items: list[pytest.Item], commands: list[str]) -> dict[str, list[s
             for item in items
             if file_of(item).startswith("tests/conformance/")
             and item not in on_cluster
-            and "backend" not in parameters(item)
+            and "backend" not in selection.parameters_of(item)
             and any(selection.can_run(item, backend) for backend in CLUSTER)
         ],
     }
