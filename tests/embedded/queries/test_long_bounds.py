@@ -11,6 +11,7 @@ SIZES = [*range(1090, 1125), 5000, 100_000]
 OPERATORS = {"$eq": operator.eq, "$lt": operator.lt, "$gte": operator.ge}
 
 
+@pytest.mark.needs("internals")
 @pytest.mark.unsampled
 @pytest.mark.parametrize("field", ["v", "_id"])
 @pytest.mark.parametrize("reverse", [False, True])
