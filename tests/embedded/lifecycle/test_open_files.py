@@ -8,6 +8,7 @@ import sys
 import pytest
 
 import velocity
+from support.processes.children import TESTS
 from support.store import contents
 from support.waiting import DEADLINE
 
@@ -93,6 +94,8 @@ def test_reader_continues_when_the_owner_removes_segments(persistent, small_segm
 READ_DELETED = """
 import pathlib, sys
 import pytest, velocity
+sys.path.insert(0, sys.argv[2])
+from support.store import contents
 
 directory = pathlib.Path(sys.argv[1])
 with velocity.open(directory, storage_mode="persistent", cache_size=0.1, read_only=True) as db:
@@ -100,15 +103,15 @@ with velocity.open(directory, storage_mode="persistent", cache_size=0.1, read_on
     for path in kept:
         path.unlink()
     with pytest.raises(velocity.StorageError, match="was removed .* Reopen the database") as caught:
-        list(db["users"].scan())
+        contents(db["users"])
     assert any(str(path) in str(caught.value) for path in kept)
     for path, data in kept.items():
         path.write_bytes(data)
-    print(len(list(db["users"].scan())))
+    print(len(contents(db["users"])))
 """
 
 
 def test_error_names_the_deleted_segment(persistent, small_segments):
     fill(persistent.open())
     persistent.close()
-    assert int(run_with_limit(40, READ_DELETED, persistent.path)) == COUNT
+    assert int(run_with_limit(40, READ_DELETED, persistent.path, TESTS)) == COUNT
