@@ -49,6 +49,7 @@ class IntactDirectory:
             acceptable  # the last state is complete; earlier ones lack unsynced writes
         )
         (directory / "LOCK").write_bytes(b"12345\n" if synced else b"")
+        (directory / "RESERVE").unlink(missing_ok=True)  # it has no contents
         self.files = {path.name: path.read_bytes() for path in sorted(directory.iterdir())}
         self.synced = synced  # name of the active segment -> its synced bytes
         self.used = {name: used_size(directory / name) for name in synced}

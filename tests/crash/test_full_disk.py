@@ -11,10 +11,12 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.backends import DURABLE
 from support.waiting import DEADLINE
 from velocity._core import engine
 
 FULL = Path(__file__).with_name("full_disk.py")
+SHARED = Path(__file__).with_name("shared_disk.py")
 
 
 class SmallDisk:
@@ -84,6 +86,33 @@ MOUNTS = {
     [("tmpfs", "memory-first"), ("tmpfs", "persistent"), ("ext4", "persistent")],
 )
 def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
+    run_on_small_disk(system, tmp_path, FULL, "/mnt/data", mode)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", DURABLE)
+@pytest.mark.parametrize(
+    "scenario", ["reopened", "tiny", "served", "dropped", "thinned", "exhausted"]
+)
+def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
+    run_on_small_disk("tmpfs", tmp_path, SHARED, scenario, mode)
+
+
+@pytest.mark.parametrize("change", ["removed", "sparse"])
+def test_opening_restores_the_reserve(change, tmp_path):
+    with velocity.open(tmp_path) as db:
+        db.create_collection("users").put("a", {})
+    reserve = tmp_path / "RESERVE"
+    assert reserve.stat().st_size == 24 << 10
+    reserve.unlink()
+    if change == "sparse":
+        reserve.touch()
+        os.truncate(reserve, 24 << 10)
+    with velocity.open(tmp_path):
+        assert reserve.stat().st_blocks * 512 >= 24 << 10
+
+
+def run_on_small_disk(system, tmp_path, *arguments):
     inside = ["unshare", "--mount", "sh", "-c", f'{MOUNTS[system]} && exec "$@"', "sh"]
     if system == "tmpfs":
         inside[1:1] = ["--user", "--map-root-user"]
@@ -97,7 +126,7 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
     ):
         pytest.skip("cannot mount a small file system on this machine")
     subprocess.run(
-        [*inside, sys.executable, FULL, "/mnt/data", mode],
+        [*inside, sys.executable, *arguments],
         check=True,
         env=environment,
         timeout=DEADLINE,

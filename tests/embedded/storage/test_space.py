@@ -18,9 +18,9 @@ COUNT = 40_000
 
 
 def disk(directory, pattern="*"):
-    """Return the allocated bytes, including preallocated space."""
+    """Return the allocated bytes, including preallocated space but not the reserve."""
     total = 0
-    for path in directory.glob(pattern):
+    for path in set(directory.glob(pattern)) - {directory / "RESERVE"}:
         try:
             total += path.stat().st_blocks * 512
         except FileNotFoundError:  # compaction removed it first
@@ -69,6 +69,7 @@ def test_disk_usage_tracks_live_data(durable, order):
     assert live < 400_000
     wait_for_space(db, durable.path, total, 1.6 * live + 65_536)
     db = durable.reopen()
+    assert (durable.path / "RESERVE").stat().st_size <= log() / 16 + 24_576
     assert len(db["users"]) == COUNT // 10
 
 
@@ -142,3 +143,4 @@ def test_empty_database_uses_almost_no_space(durable):
         db.create_collection("users")
         assert disk(durable.path) <= 16_384
     assert disk(durable.path) <= 16_384
+    assert not (durable.path / "RESERVE").exists()

@@ -156,6 +156,7 @@ def _write(db: velocity.VelocityDB, state: State, name: str) -> None:
 
 def _check_files(directory: Path) -> None:
     """Assert that no stray file is left after the directory was opened."""
-    names = {path.name for path in directory.iterdir()} - {"LOCK", "MANIFEST", "RUNS", "SESSIONS"}
+    known = {"LOCK", "MANIFEST", "RESERVE", "RUNS", "SESSIONS"}
+    names = {path.name for path in directory.iterdir()} - known
     others = {name for name in names if not name.endswith((".seg", ".run"))}
     assert not others, f"left over: {sorted(others)}"

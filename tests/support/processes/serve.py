@@ -35,7 +35,7 @@ class ServeProcess:
             files = {kind: directory / "tls" / name for kind, name in names.items()}
             self._command += [f"--tls-{kind}={path}" for kind, path in files.items()]
             self.url += "?" + urlencode({f"tls_{kind}": path for kind, path in files.items()})
-        self._start()
+        self.start()
 
     def __enter__(self) -> ServeProcess:
         return self
@@ -46,11 +46,14 @@ class ServeProcess:
 
     def restart(self, stop: signal.Signals) -> None:
         """End the server with SIGTERM or SIGKILL, and start it again."""
+        self.stop(stop)
+        self.start()
+
+    def stop(self, stop: signal.Signals) -> None:
         self.process.send_signal(stop)
         assert self.process.wait(DEADLINE) == (0 if stop == signal.SIGTERM else -stop)
-        self._start()
 
-    def _start(self) -> None:
+    def start(self) -> None:
         environment = environment_for(sys.executable)
         self.process = Program(self._command, env=environment, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout.readline().startswith("ready ")

@@ -193,6 +193,21 @@ static void out_seal(compaction *k) {
     frame_seal(k->bytes.data + frame.at, frame.length, s->last_seq, k->ops, 0, s->salt);
 }
 
+/* A pass for garbage may borrow from the reserve, which the removal of its inputs refills. */
+static vel_status out_write(compaction *k) {
+    const vel_segment *s = k->out;
+    const vel_buffer *file = &k->compressed;
+    reserve_loan loan = {.reserve = &k->e->log.reserve, .size = file->size};
+    vel_status status;
+    bool repeatable;
+    do {
+        status = file_write(s->fd, s->path, 0, file->data, file->size, k->error);
+        repeatable = status && !compaction_only_compresses(&k->picker) &&
+                     !file_truncate(s->fd, s->path, 0, NULL);
+    } while (reserve_retry(&loan, repeatable, k->error));
+    return status;
+}
+
 static vel_status out_store(compaction *k) {
     vel_segment *s = k->out;
     const vel_buffer *file = &k->compressed;
@@ -206,7 +221,7 @@ static vel_status out_store(compaction *k) {
     s->sealed = s->on_disk = true;
     status = file_open(k->e->directory, s->path, O_RDWR | O_CREAT | O_TRUNC, &s->fd, k->error);
     if (!status) segment_opened(s);
-    if (!status) status = file_write(s->fd, s->path, 0, file->data, file->size, k->error);
+    if (!status) status = out_write(k);
     if (!status) status = file_sync(s->fd, s->path, k->error);
     if (!status)
         status =
@@ -302,6 +317,7 @@ static vel_status compact_pass(compaction *k) {
     compaction_hold(&k->picker);
     if (compaction_should_roll(&k->picker)) log_roll(&e->log);
     compaction_pick(&k->picker);
+    e->compaction_seq = e->log.seq;
     pthread_mutex_unlock(&e->commit_lock);
     status = log_seal(&e->log, &e->commit_lock, false, k->error);
     int fault = status ? 0 : pause_point(PAUSE_COMPACTION, e->directory->path);
@@ -328,6 +344,11 @@ static vel_status compact_pass(compaction *k) {
         status = compact_inputs(k);
         yield_catalog_lock(e);
         if (k->picker.extent == COMPACT_OLD) break;  /* garbage must not wait for a long pass */
+        if (k->no_space && end > position + 1) {
+            k->picker.one_input = true;
+            status = VEL_OK;
+            continue;
+        }
         bool corrupt = status == VEL_E_CORRUPT;
         if (corrupt || k->no_space) {
             if (!skipped.status && (corrupt || k->picker.extent != COMPACT_PLAIN))
@@ -435,6 +456,10 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = compact_pass(&k);
+    /* The skipped segments may fit in the space that later ones have freed. */
+    if (status == VEL_E_IO && file_error_is_disk_full(error) && (int64_t)k.reclaimed > 0 &&
+        !atomic_get_relaxed(&e->log.failed))
+        status = compact_pass(&k);
     if (!status && k.picker.compress) {
         k.picker.extent = COMPACT_PLAIN;
         status = compact_pass(&k);

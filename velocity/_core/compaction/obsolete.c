@@ -53,6 +53,7 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
         background_notify_pass(e, PASS_RECLAIMED);
     }
     (void)directory_sync(e->directory, NULL);  /* likewise if a file reappears after a crash */
+    log_fit_reserve(&e->log, &e->commit_lock);
     return VEL_OK;
 }
 

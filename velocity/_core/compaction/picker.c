@@ -88,9 +88,10 @@ bool compaction_should_roll(const compaction_picker *c) {
     const vel_log *log = &c->e->log;
     if (!log->active || log->seq > c->held) return false;
     if (c->extent == COMPACT_ALL) return c->compress || garbage_of(log->active) > 0;
-    /* Not after a failure, or each retry would leave one more file. */
-    return c->extent == COMPACT_WORTHWHILE && !c->e->compaction_delay &&
-           garbage_of(log->active) * 4 > log->active->tail;
+    /* After a failure only if its puts are all dead, or each retry would leave one more file. */
+    const vel_segment *s = log->active;
+    if (c->e->compaction_delay && (s->live_bytes || s->put_bytes < GARBAGE_MIN)) return false;
+    return c->extent == COMPACT_WORTHWHILE && garbage_of(s) * 4 > s->tail;
 }
 
 void compaction_pick(compaction_picker *c) {
@@ -142,7 +143,7 @@ uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position) {
         bool garbage = is_worthwhile(c, end);
         bytes += surviving_bytes(log->list[end]);
         if (!garbage && !c->merge) break;
-        if (end > position && bytes > (garbage ? size : merged)) break;
+        if (end > position && (c->one_input || bytes > (garbage ? size : merged))) break;
         any |= garbage;
     }
     return any || end > position + 1 ? end : position;  /* one alone has nothing to merge with */

@@ -11,6 +11,7 @@ typedef struct {
     uint64_t held;            /* later frames are retained for feed readers */
     compact_extent extent;    /* COMPACT_ALL: any garbage counts */
     bool merge;               /* also merge small adjacent segments that have no garbage */
+    bool one_input;           /* the disk has no space for the output of several segments */
     bool compress;            /* a COMPACT_PLAIN pass follows */
 } compaction_picker;
 

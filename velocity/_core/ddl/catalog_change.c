@@ -94,11 +94,14 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
     pthread_mutex_lock(&e->commit_lock);
     status = describe(e, clean, &m);
     pthread_mutex_unlock(&e->commit_lock);
-    if (status)
+    if (status) {
         status = vel_fail(error, status, 0, e->directory->path, 0,
                           "out of memory while writing the manifest");
-    else
-        status = manifest_store(e->directory, &m, &e->manifest_tail, in_place, error);
+    } else {
+        reserve_loan loan = {.reserve = &e->log.reserve};
+        do status = manifest_store(e->directory, &m, &e->manifest_tail, in_place, error);
+        while (reserve_retry(&loan, status == VEL_E_FULL, error));
+    }
     manifest_free(&m);
     return status;
 }
@@ -185,11 +188,15 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     bool dropped = !c->listed;
     status = describe_collection(c, &m);
     pthread_mutex_unlock(&e->commit_lock);
-    if (!status)
-        status = manifest_append(e->directory, &e->manifest_tail, &m, dropped, in_place, error);
-    else
+    if (status) {
         status = vel_fail(error, status, 0, e->directory->path, 0,
                           "out of memory while writing the manifest");
+    } else {
+        uint64_t size = (uint64_t)m.name_size + m.names_size + m.metadata_size;
+        reserve_loan loan = {.reserve = &e->log.reserve, .size = dropped ? 0 : size};
+        do status = manifest_append(e->directory, &e->manifest_tail, &m, dropped, in_place, error);
+        while (reserve_retry(&loan, status == VEL_E_IO && !*in_place, error));
+    }
     manifest_free_collection(&m);
     return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
 }

@@ -33,11 +33,15 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     e->options.data_dir = e->directory->path;  /* the caller's string may be freed */
     e->directory->read_only = e->options.read_only;
     if (!status) status = engine_refuse_foreign(e, error);
-    if (!status && !e->options.read_only)
-        status = lock_take(e->directory, e->options.sync_writes, &e->lock_fd, &pid, error);
+    if (!status && !e->options.read_only) {
+        reserve_loan loan = {.reserve = &e->log.reserve};
+        do status = lock_take(e->directory, e->options.sync_writes, &e->lock_fd, &pid, error);
+        while (reserve_retry(&loan, status == VEL_E_IO, error));
+    }
     if (status == VEL_E_LOCKED && error) error->offset = (uint64_t)pid;
     if (!status) status = engine_recover(e, error);
     if (e->options.read_only) log_set_read_only(&e->log);
+    else if (!status) log_fit_reserve(&e->log, &e->commit_lock);
     return status;
 }
 
@@ -216,6 +220,7 @@ static vel_status store_all(vel_engine *e, vel_error *error) {
     if (!status) checkpoint_close(e);
     if (!status) status = catalog_sync_and_store(e, true, error);
     pthread_mutex_unlock(&e->catalog_lock);
+    if (!status) log_fit_reserve(&e->log, &e->commit_lock);
     return status;
 }
 

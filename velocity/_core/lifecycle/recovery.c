@@ -40,7 +40,8 @@ static vel_status list_files(recovery *r, bool *foreign) {
         if (segment_name_read(name, "seg", &id)) status = remember_file(r, id);
         else if (name[0] != '.' && strcmp(name, "lost+found") && strcmp(name, "LOCK") &&
                  strncmp(name, "MANIFEST", 8) && strcmp(name, "CHECKPOINT") &&
-                 strcmp(name, "RUNS") && !strstr(name, ".hint") && !strstr(name, ".run"))
+                 strcmp(name, "RUNS") && strcmp(name, RESERVE_NAME) && !strstr(name, ".hint") &&
+                 !strstr(name, ".run"))
             *foreign = true;
     }
     file_close_listing(d);
@@ -397,7 +398,9 @@ static vel_status recover(recovery *r) {
     if (status) return status;
     atomic_set_relaxed(&e->log.durable_seq, e->log.seq);
     if (e->options.read_only) return VEL_OK;
-    status = sessions_begin(e->directory, e->log.seq, e->log.next_address, r->error);
+    reserve_loan loan = {.reserve = &e->log.reserve};
+    do status = sessions_begin(e->directory, e->log.seq, e->log.next_address, r->error);
+    while (reserve_retry(&loan, status == VEL_E_FULL, r->error));
     /* Directory entries may not be durable yet: that of the manifest, whose state is served from
      * now on, and those of the discovered segments, which the next manifest lists. After a clean
      * close, catalog_store syncs the directory. */

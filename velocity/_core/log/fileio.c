@@ -225,6 +225,8 @@ static int allocate_blocks(int fd, uint64_t offset, uint64_t size, uint64_t old_
 #endif
 }
 
+static bool is_unsupported(int e) { return e == EOPNOTSUPP || e == ENOTSUP || e == ENOSYS; }
+
 vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t size,
                          vel_error *error) {
     if (size == 0) return VEL_OK;
@@ -237,7 +239,7 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
         do e = allocate_blocks(fd, offset, size, old_size);
         while (e == EINTR);
     }
-    if (e == EOPNOTSUPP || e == ENOTSUP || e == ENOSYS) e = write_zeros(fd, offset, size);
+    if (is_unsupported(e)) e = write_zeros(fd, offset, size);
     if (!e) return call_end(&call, 0), VEL_OK;
     /* Part of the range may have been allocated. Free it, since the disk is probably full. */
     uint64_t new_size;
@@ -247,6 +249,30 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
     }
     call_end(&call, e);
     return file_fail(error, e, path, "grow the log by %llu bytes", (unsigned long long)size);
+}
+
+uint64_t file_allocated(const vel_directory *in, const char *name) {
+    struct stat st;
+    if (RETRY_INTERRUPTED(fstatat(in->fd, name, &st, AT_SYMLINK_NOFOLLOW)) < 0) return 0;
+    uint64_t size = (uint64_t)st.st_size, blocks = (uint64_t)st.st_blocks * 512;
+    return blocks < size ? blocks : size;
+}
+
+void file_set_allocated(const vel_directory *in, const char *name, uint64_t size) {
+    bool is_new = !file_exists(in, name);
+    uint64_t old_size = 0, allocated = file_allocated(in, name);
+    int fd = file_open_at(in->fd, name, O_RDWR | O_CREAT | O_NOFOLLOW), e = 0;
+    if (fd < 0) return;
+    if (is_new) inherit_owner(in, fd);
+    bool failed = file_size(fd, name, &old_size, NULL) ||
+                  (size < old_size && RETRY_INTERRUPTED(ftruncate(fd, (off_t)size)) < 0);
+    if (!failed && size > allocated) {
+        uint64_t from = allocated < old_size ? 0 : old_size;  /* a copy of the file may be sparse */
+        do e = allocate_blocks(fd, from, size - from, old_size);
+        while (e == EINTR);
+    }
+    if (is_unsupported(e) && size > old_size) write_zeros(fd, old_size, size - old_size);
+    file_close(fd);
 }
 
 #ifdef __linux__

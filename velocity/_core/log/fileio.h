@@ -58,6 +58,11 @@ vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t siz
  * only zeros or is past the end of the file. On failure the file keeps its old size. */
 vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t size,
                          vel_error *error);
+/* The bytes of a file that have disk blocks; 0 if it does not exist. */
+uint64_t file_allocated(const vel_directory *in, const char *name);
+/* Create or resize a file whose contents are irrelevant, and allocate its blocks. Errors are
+ * ignored, so injected faults and observers do not apply. */
+void file_set_allocated(const vel_directory *in, const char *name, uint64_t size);
 /* The bytes available to this process on the file system of `fd`; UINT64_MAX: unknown. */
 uint64_t file_system_free(int fd);
 vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *error);

@@ -16,6 +16,7 @@ vel_status log_open(vel_log *log, const vel_directory *directory) {
     log->next_id = log->next_address = 1;
     sync_queue_open(&log->syncs);
     open_files_begin(&log->files, directory);
+    reserve_open(&log->reserve, directory);
     pthread_mutex_init(&log->prealloc_lock, NULL);
     return VEL_OK;
 }
@@ -37,6 +38,7 @@ void log_close(vel_log *log) {
     free(log->list);
     sync_queue_close(&log->syncs);
     open_files_end(&log->files);
+    reserve_close(&log->reserve);
     pthread_mutex_destroy(&log->prealloc_lock);
     log->map = NULL;
     log->list = NULL;

@@ -22,6 +22,7 @@
 #include "base/histogram.h"
 #include "log/fileio.h"
 #include "log/mapped.h"
+#include "log/reserve.h"
 #include "log/segment.h"
 #include "log/segment_file.h"
 #include "log/sync_queue.h"
@@ -84,6 +85,7 @@ typedef struct vel_log {
     uint32_t lost_stores;     /* failed mapped writes at that sequence number; commit_lock */
     const vel_directory *directory;
     vel_open_files files;     /* open files of sealed segments */
+    vel_reserve reserve;
     /* Held while a file grows. A thread that holds commit_lock may only try-lock it. */
     pthread_mutex_t prealloc_lock;
     bool frees_space;         /* the next frame only deletes, so may fill the disk; commit_lock */
@@ -217,6 +219,8 @@ VEL_INLINE bool log_needs_prealloc(vel_log *log) {
 void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock);
 /* Reclaim unused preallocated space. Requires: commit_lock is not held. */
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock);
+/* Resize the reserve for the log's current size. Requires: commit_lock is not held. */
+void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock);
 /* Wait for a running log_preallocate to finish. Requires: commit_lock is not held. */
 void log_prealloc_wait(vel_log *log);
 /* After VEL_LOG_FULL, wait until log_begin may be retried. Requires: commit_lock is not held. */

@@ -80,11 +80,11 @@ static vel_status segment_zero_fill(vel_segment *s, uint64_t needed, vel_error *
     return VEL_OK;
 }
 
-/* The disk space that the log leaves free, because compaction must store a manifest before it can
- * delete files. Negligible in a small database. Requires commit_lock. */
+/* The disk space that the log leaves free for files that cannot use the reserve, such as runs.
+ * Negligible in a small database, but never 0. Requires commit_lock. */
 static uint64_t headroom(const vel_log *log) {
     log_requires_lock(log);
-    uint64_t left = (log->bytes_before + (log->active ? log->active->tail : 0)) / 64;
+    uint64_t left = PAGE + (log->bytes_before + (log->active ? log->active->tail : 0)) / 64;
     return left < HEADROOM_MAX ? left : HEADROOM_MAX;
 }
 
@@ -93,20 +93,24 @@ static uint64_t headroom_min(const vel_log *log) {
     return log->frees_space ? 0 : headroom(log);
 }
 
-/* Allocate the file's blocks up to `end`, provided that `left` bytes stay free on the disk. */
-static vel_status segment_allocate(vel_segment *s, uint64_t end, uint64_t left, vel_error *error) {
+/* Allocate the file's blocks up to `end`, provided that the reserve can be completed and `left`
+ * bytes stay free on the disk. If `left` is 0, neither is required. */
+static vel_status segment_allocate(vel_log *log, vel_segment *s, uint64_t end, uint64_t left,
+                                   vel_error *error) {
     uint64_t from = s->allocated, size = end - from;
-    if (left && file_system_free(s->fd) < size + left)
+    if (left && file_system_free(s->fd) < size + left + reserve_shortfall(&log->reserve, size))
         return file_fail(error, ENOSPC, s->path, "grow the log by %llu bytes",
                          (unsigned long long)size);
     vel_status status = file_allocate(s->fd, s->path, from, size, error);
-    if (!status) s->allocated = end;
-    return status;
+    if (status) return status;
+    s->allocated = end;
+    reserve_grow(&log->reserve, size);
+    return VEL_OK;
 }
 
 /* Create a segment file that may grow to map_size, with `target` bytes preallocated. It is
  * headerless, so it counts as unused until its header is written. */
-static vel_status segment_create(const vel_log *log, uint64_t id, uint64_t map_size,
+static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size,
                                  uint64_t target, uint64_t left, vel_segment **out,
                                  vel_error *error) {
     vel_segment *s = calloc(1, sizeof *s);
@@ -124,8 +128,8 @@ static vel_status segment_create(const vel_log *log, uint64_t id, uint64_t map_s
     if (!status)
         status = file_open(log->directory, s->path, O_RDWR | O_CREAT | O_EXCL, &s->fd, error);
     if (!status) segment_opened(s);
-    if (!status)
-        status = segment_allocate(s, target > CHUNK_MIN ? target : CHUNK_MIN, left, error);
+    uint64_t end = left && target < CHUNK_MIN ? CHUNK_MIN : target;
+    if (!status) status = segment_allocate(log, s, end, left, error);
     if (!status) status = segment_zero_fill(s, target, error);
     if (!status) status = file_map(s->fd, s->path, s->map_size, &s->map, error);
     if (!status) *out = s;
@@ -174,7 +178,7 @@ static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
 }
 
 /* Preallocate blocks for [tail, tail + size), so that mapped writes do not hit a full disk. */
-static vel_status segment_grow(const vel_log *log, uint64_t size, vel_error *error) {
+static vel_status segment_grow(vel_log *log, uint64_t size, vel_error *error) {
     vel_segment *s = log->active;
     uint64_t needed = (s->tail + size + PAGE - 1) & ~(PAGE - 1);
     if (needed <= s->allocated) return segment_zero_fill(s, needed, error);
@@ -183,10 +187,10 @@ static vel_status segment_grow(const vel_log *log, uint64_t size, vel_error *err
     uint64_t target = s->allocated + (chunk < CHUNK_MAX ? chunk : CHUNK_MAX);
     if (target < needed) target = needed;
     if (target > s->map_size) target = s->map_size;
-    vel_status status = segment_allocate(s, target, headroom(log), error);
+    vel_status status = segment_allocate(log, s, target, headroom(log), error);
     /* On a nearly full disk, allocate only the minimum. */
     if (status && (target > needed || log->frees_space))
-        status = segment_allocate(s, needed, headroom_min(log), error);
+        status = segment_allocate(log, s, needed, headroom_min(log), error);
     return status ? status : segment_zero_fill(s, needed, error);
 }
 
@@ -210,8 +214,9 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;
     if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_LOG_FULL;
     vel_status status;
-    if (begins) status = segment_begin(log, size, error);
-    else status = segment_grow(log, size, error);
+    reserve_loan loan = {.reserve = &log->reserve, .size = size};
+    do status = begins ? segment_begin(log, size, error) : segment_grow(log, size, error);
+    while (reserve_retry(&loan, status == VEL_E_IO && log->frees_space, error));
     pthread_mutex_unlock(&log->prealloc_lock);
     /* The disk accepts write calls, but mapped writes to the same pages keep failing. */
     if (!status && log->lost_seq == log->seq && log->lost_stores >= STORES_MAX) {
@@ -313,11 +318,11 @@ uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock) {
 
 /* Grow the active segment's file. `s` is a private copy of the segment, with the same
  * descriptor. */
-static bool preallocate_active(vel_segment *s, uint64_t size, uint64_t left) {
+static bool preallocate_active(vel_log *log, vel_segment *s, uint64_t size, uint64_t left) {
     uint64_t end = s->ready + size;
     if (end > s->map_size) end = s->map_size;
     end &= ~(PAGE - 1);
-    if (end > s->allocated && segment_allocate(s, end, left, NULL)) return false;
+    if (end > s->allocated && segment_allocate(log, s, end, left, NULL)) return false;
     return s->ready >= end || !segment_zero_fill(s, end, NULL);
 }
 
@@ -338,6 +343,13 @@ static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, uint64_
     pthread_mutex_unlock(commit_lock);
 }
 
+void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock) {
+    pthread_mutex_lock(commit_lock);
+    uint64_t bytes = log_disk_usage(log);
+    pthread_mutex_unlock(commit_lock);
+    reserve_fit(&log->reserve, bytes);
+}
+
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
     log_drop_next(log, commit_lock);
     pthread_mutex_lock(&log->prealloc_lock);
@@ -354,6 +366,7 @@ void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
     /* Writers continue in the remaining space. If truncation fails, sealing repeats it. */
     if (trims) (void)file_truncate(s->fd, s->path, end, NULL);
     pthread_mutex_unlock(&log->prealloc_lock);
+    if (trims) log_fit_reserve(log, commit_lock);
 }
 
 void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
@@ -368,7 +381,7 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     }
     pthread_mutex_unlock(commit_lock);
     /* prealloc_lock prevents other threads from sealing the segment or growing its file. */
-    if (size && !atomic_get_acquire(&log->failed) && preallocate_active(&copy, size, left)) {
+    if (size && !atomic_get_acquire(&log->failed) && preallocate_active(log, &copy, size, left)) {
         pthread_mutex_lock(commit_lock);
         s->allocated = copy.allocated;
         s->ready = copy.ready;

@@ -23,7 +23,9 @@ from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
-DATABASE_FILE = re.compile(r"(LOCK|MANIFEST|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)")
+DATABASE_FILE = re.compile(
+    r"(LOCK|MANIFEST|RESERVE|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)"
+)
 
 Summary = dict[str, Any]  # the header and totals of a backup
 Progress = Callable[[int], object]  # called with the number of documents so far

@@ -1,0 +1,118 @@
+/* reserve.c: see reserve.h. */
+#include "log/reserve.h"
+
+#include "log/manifest.h"
+
+#define PAGE ((uint64_t)4096)
+#define OPEN_BYTES (2 * PAGE)    /* LOCK and the first SESSIONS */
+#define SHARE_MIN (3 * PAGE)
+#define SHARE_STEP (4 * PAGE)
+#define SHARE_DIVISOR 16u        /* the reserve is 1/16 of the log, up to SHARE_MAX */
+#define SHARE_MAX ((uint64_t)16 << 20)
+#define MARGIN_DIVISOR 64u       /* see kept_from */
+
+static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static uint64_t excess(uint64_t a, uint64_t b) { return a > b ? a - b : 0; }
+static uint64_t round_to_pages(uint64_t bytes) { return (bytes + PAGE - 1) & ~(PAGE - 1); }
+
+void reserve_open(vel_reserve *r, const vel_directory *directory) {
+    *r = (vel_reserve){.directory = directory};
+    pthread_mutex_init(&r->lock, NULL);
+}
+
+void reserve_close(vel_reserve *r) { pthread_mutex_destroy(&r->lock); }
+
+/* The part of the reserve that depends on the log. */
+static uint64_t share(uint64_t log_bytes) {
+    return smaller(log_bytes / SHARE_DIVISOR, SHARE_MAX) & ~(SHARE_STEP - 1);
+}
+
+static uint64_t full_size(const vel_reserve *r, uint64_t log_bytes) {
+    return OPEN_BYTES + r->metadata_bytes + SHARE_MIN + share(log_bytes);
+}
+
+/* The bytes that a loan must leave. They include a margin, because another program can take the
+ * space of each replaced manifest. */
+static uint64_t kept_from(const reserve_loan *loan) {
+    const vel_reserve *r = loan->reserve;
+    if (!loan->size) return 0;
+    return OPEN_BYTES + r->metadata_bytes + round_to_pages(share(r->log_bytes) / MARGIN_DIVISOR);
+}
+
+static void measure(vel_reserve *r) {
+    uint64_t manifest = file_allocated(r->directory, "MANIFEST");
+    uint64_t sessions = file_allocated(r->directory, "SESSIONS");
+    r->metadata_bytes = round_to_pages(manifest > sessions ? manifest : sessions);
+    r->held = file_allocated(r->directory, RESERVE_NAME);
+}
+
+static void resize(vel_reserve *r, uint64_t size) {
+    if (size > r->held) {
+        if (r->loans) return;
+        /* The blocks of a file that was just replaced may not be reported as free yet. */
+        uint64_t available = file_system_free(r->directory->fd) & ~(PAGE - 1);
+        if (available < r->metadata_bytes) available = r->metadata_bytes;
+        size = r->held + smaller(size - r->held, available);
+    }
+    if (size == r->held || r->directory->read_only || !manifest_exists(r->directory)) return;
+    file_set_allocated(r->directory, RESERVE_NAME, size);
+    r->held = file_allocated(r->directory, RESERVE_NAME);
+}
+
+static void fit(vel_reserve *r) {
+    measure(r);
+    /* A database that has never stored a document has no reserve. */
+    if (r->log_bytes || file_exists(r->directory, RESERVE_NAME))
+        resize(r, full_size(r, r->log_bytes));
+}
+
+void reserve_fit(vel_reserve *r, uint64_t log_bytes) {
+    pthread_mutex_lock(&r->lock);
+    r->log_bytes = log_bytes;
+    fit(r);
+    pthread_mutex_unlock(&r->lock);
+}
+
+void reserve_grow(vel_reserve *r, uint64_t bytes) {
+    pthread_mutex_lock(&r->lock);
+    r->log_bytes += bytes;
+    if (r->held < full_size(r, r->log_bytes)) fit(r);
+    pthread_mutex_unlock(&r->lock);
+}
+
+uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes) {
+    pthread_mutex_lock(&r->lock);
+    uint64_t missing = excess(full_size(r, r->log_bytes + bytes), r->held);
+    pthread_mutex_unlock(&r->lock);
+    return missing;
+}
+
+/* Free space for the next attempt, unless the operation cannot fit. The step doubles, because the
+ * file system has its own overhead, and another program may take the space first. */
+static bool borrow(reserve_loan *loan) {
+    vel_reserve *r = loan->reserve;
+    measure(r);
+    uint64_t before = r->held, available = excess(before, kept_from(loan));
+    uint64_t missing = round_to_pages(excess(loan->size, file_system_free(r->directory->fd)));
+    uint64_t step = PAGE << loan->retries;
+    if (missing > available || step > SHARE_MAX) return false;
+    resize(r, before - smaller(missing > step ? missing : step, available));
+    if (r->held >= before) return false;
+    loan->borrowed += before - r->held;
+    if (!loan->retries++) r->loans++;
+    return true;
+}
+
+bool reserve_retry(reserve_loan *loan, bool failed, const vel_error *error) {
+    vel_reserve *r = loan->reserve;
+    bool full = failed && error && file_error_is_disk_full(error);
+    if (!full && !loan->retries) return false;
+    pthread_mutex_lock(&r->lock);
+    bool retries = full && borrow(loan);
+    if (!retries && loan->retries) {
+        r->loans--;
+        resize(r, r->held + loan->borrowed);
+    }
+    pthread_mutex_unlock(&r->lock);
+    return retries;
+}
