@@ -91,13 +91,25 @@ def test_writes_are_refused_and_every_document_can_be_deleted(users):
     assert len(users) == 0
 
 
-@when("full")
-@pytest.mark.xfail(
-    raises=REFUSALS,
-    reason="a claim writes a copy of the job, and no space is reserved for that",
-    strict=True,
+@pytest.mark.parametrize(
+    ("backend", "mode"),
+    [pair for pair in pairs(["full"]) if pair.values[1].startswith("memory")],
+    indirect=["backend"],
 )
-def test_a_queue_can_be_drained(db):
+def test_a_lock_can_be_renewed_released_and_acquired_again_at_max_memory(db):
+    lock = db.lock("l" * 200, lease=HOUR)
+    assert lock.acquire(0) and lock.locked()
+    lock = lock._target
+    assert lock.extend() and lock.release() and lock.acquire(0)
+
+
+@when("full")
+def test_a_queue_can_be_drained(db, mode, request):
+    if not mode.startswith("memory"):
+        reason = "a claim writes a copy of the job, and no disk space is reserved for that"
+        request.applymarker(
+            pytest.mark.xfail(raises=velocity.StorageError, reason=reason, strict=True)
+        )
     queue = db.queue("jobs", lease=HOUR)
     queue.put_many([bytes(1 << 20)] * 2)
     assert queue.counts()["ready"] == 2

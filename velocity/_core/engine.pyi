@@ -622,7 +622,7 @@ def next_collection_number(engine: Engine) -> int:
 def skip_collection_numbers(engine: Engine, number: int) -> None:
     """Give the next collection a number of at least `number`."""
 
-def check_memory(engine: Engine, size: int) -> None:
+def check_memory(engine: Engine, size: int, headroom: bool = False) -> None:
     """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
 
 @final

@@ -38,15 +38,14 @@ static vel_status finish(vel_engine *e, vel_index *ix, bool committed, vel_statu
     return status;
 }
 
-/* Register a new index. From now on writers maintain it for the tags below `covered`. */
+/* Register a new index. From now on writers maintain it for the tags below `covered`.
+ * Requires: commit_lock. */
 static vel_status begin(vel_engine *e, vel_collection *c, const index_definition *d,
                         uint64_t covered, vel_index **out, vel_error *error) {
     vel_status status = index_new(c, d, out, error);
     if (status) return status;
     (*out)->covered = covered;
-    pthread_mutex_lock(&e->commit_lock);
     status = index_register(e, c, *out);
-    pthread_mutex_unlock(&e->commit_lock);
     if (status) index_release(*out);
     return status;
 }
@@ -56,7 +55,9 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
     vel_status status = engine_enter(e);
     if (status) return status;
     vel_index *ix;
+    pthread_mutex_lock(&e->commit_lock);
     status = begin(e, c, d, 0, &ix, error);
+    pthread_mutex_unlock(&e->commit_lock);
     bool committed = e->options.read_only;  /* it builds only the owner's indexes */
     if (!status && (status = finish(e, ix, committed, index_grow(e, ix, error), error)))
         index_release(ix);
@@ -91,6 +92,21 @@ static bool adopt(vel_engine *e, vel_index *ix) {
     return false;
 }
 
+/* Load the adopted indexes, so that writes cannot take the memory that reads and deletes need for
+ * them. After a read error, the call that needs the missing range reports it. */
+static void load_adopted(vel_engine *e) {
+    engine_requires_lock(e);
+    btree_unloaded at;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        const vel_collection *c = e->alive[i];
+        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {
+            vel_index *ix = c->indexes->at[n];
+            at.low_size = 0;
+            while (!keyspaces_fault_in_some(e, &ix->tree, &ix->latch, &at, NULL)) {}
+        }
+    }
+}
+
 vel_status index_create_all(vel_engine *e, vel_collection *c, const index_definition *d,
                             size_t count, vel_error *error) {
     vel_status status = engine_enter(e);
@@ -98,14 +114,18 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     vel_index **indexes = calloc(count + 1, sizeof *indexes);
     size_t begun = 0;
     if (!indexes) status = VEL_E_NOMEM;
+    pthread_mutex_lock(&e->commit_lock);
+    e->slab.soft = true;
+    bool was_waiting = e->keyspaces.waiting;
     while (!status && begun < count)
         if (!(status = begin(e, c, &d[begun], TABLE_TAGS, &indexes[begun], error))) begun++;
-    pthread_mutex_lock(&e->commit_lock);
     size_t adopted = 0;
     for (size_t i = 0; !status && i < begun; i++) adopted += adopt(e, indexes[i]);
     if (!status && adopted < begun) status = index_fill(e, c, error);
     keyspaces_adopted(e, c->id);
     if (!status && !e->keyspaces.waiting) status = checkpoint_end_tail(e, error);
+    if (!status && e->slab.budget && was_waiting && !e->keyspaces.waiting) load_adopted(e);
+    e->slab.soft = e->options.soft_limit;
     pthread_mutex_unlock(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
         if (status || index_state_of(indexes[i]) != INDEX_READY)

@@ -24,7 +24,10 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
 /* Create all indexes of a collection. Those in the runs are adopted; the others are built in a
  * single pass, which is several times faster. Returns the same as index_create, but never
  * VEL_E_UNIQUE; after a failure none of them exists. Requires: no other thread uses the engine
- * yet. */
+ * yet.
+ *
+ * With max_memory, all indexes are in memory after the call for the last collection. They may
+ * exceed the limit, because documents can only be deleted from a database that opens. */
 vel_status index_create_all(vel_engine *e, vel_collection *c, const index_definition *d,
                             size_t count, vel_error *error);
 /* --- shared by the index_*.c files ------------------------------------------------------------ */

@@ -20,6 +20,10 @@ static vel_status add_record(void *context, const uint8_t *record, uint64_t head
     return VEL_OK;
 }
 
+static bool exceeds_limit(const vel_engine *e) {
+    return e->slab.budget && !e->options.soft_limit && slab_in_use(&e->slab) > e->slab.budget;
+}
+
 static vel_status install_batch(vel_engine *e, vel_collection *c, const load_batch *a) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < a->count && !status;) {
@@ -29,6 +33,7 @@ static vel_status install_batch(vel_engine *e, vel_collection *c, const load_bat
             const uint8_t *record = a->at[i].record;
             uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
             status = engine_put_in_memory(e, c, hash, a->at[i].header, record);
+            if (!status && exceeds_limit(e)) status = VEL_E_MEMORY_LIMIT;
         }
         background_unlock_filled(e);
     }

@@ -149,6 +149,10 @@ vel_status slab_alloc(vel_slab *s, uint64_t size, vel_ref *out) {
     if (vel_unlikely(size > SLAB_BLOCK_SIZE_MAX)) return slab_large_alloc(s, size, out);
     unsigned class = class_of(size);
     slab_class *c = &s->p->classes[class];
+    if (vel_unlikely(c->overdrawn)) {
+        c->overdrawn = slab_exceeds_budget(s);
+        if (c->overdrawn && c->used >= c->quota && !s->overdraws) return VEL_E_MEMORY_LIMIT;
+    }
     uint32_t number = c->partial;
     if (number) {
         region *r = &s->p->regions[number];
@@ -159,7 +163,12 @@ vel_status slab_alloc(vel_slab *s, uint64_t size, vel_ref *out) {
         vel_status status = c->fresh ? VEL_OK : class_open_region(s, class);
         if (!status) status = block_open(s, c, out);
         if (status) return status;
+        if (vel_unlikely(s->overdraws) && !c->overdrawn) {
+            c->overdrawn = slab_exceeds_budget(s);
+            c->quota = c->used;
+        }
     }
+    c->used++;
     s->p->regions[*out >> SLAB_REF_REGION_SHIFT].used++;
     slab_used_add(s, c->size);
     return VEL_OK;
@@ -183,6 +192,7 @@ void slab_free(vel_slab *s, vel_ref ref) {
         slab_partial_push(s, c, number);
     }
     r->free = (uint32_t)granule;
+    c->used--;
     slab_used_add(s, -(int64_t)c->size);
     if (--r->used == 0) class_close_region(s, c, number);
 }

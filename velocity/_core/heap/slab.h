@@ -47,6 +47,7 @@ struct vel_slab {
     uint64_t budget;        /* limit on `memory + charged`; 0: none */
     uint64_t charged;       /* external bytes charged to the budget (name dictionary, heap, ...) */
     bool soft;              /* the budget releases spares, but no allocation fails because of it */
+    bool overdraws;         /* like `soft`, but temporary: see slab_alloc; commit lock */
     bool spare_needed;      /* a spare huge-page region should be preallocated; commit lock */
     bool has_preallocator;  /* a thread services spare_needed; commit lock */
     bool trims;             /* slab_trim has mappings of large blocks to release; commit lock */
@@ -58,8 +59,11 @@ vel_status slab_open(vel_slab *s, uint64_t budget);
 void slab_close(vel_slab *s);
 
 /* Allocate `size` bytes (1 .. 4 GiB - 1). Returns VEL_OK with *out; VEL_E_MEMORY_LIMIT if the
- * budget would be exceeded (a free block of the class is always usable); or VEL_E_NOMEM. Cost:
- * constant; a new region costs a system call. */
+ * budget would be exceeded; or VEL_E_NOMEM. Cost: constant; a new region costs a system call.
+ *
+ * A free block of the class is usable at the budget. However, the blocks that a class gains with
+ * `overdraws` are reserved for such allocations until the slab is within its budget again.
+ * Otherwise other allocations would take them, and the excess would keep growing. */
 vel_status slab_alloc(vel_slab *s, uint64_t size, vel_ref *out);
 /* Prefetch the block that slab_alloc would return next: it may have been freed long ago, and
  * slab_alloc reads its link. Requires: size >= 1. */
@@ -86,6 +90,11 @@ uint64_t slab_class_size(uint64_t size);
  * budget would be exceeded. */
 vel_status slab_charge(vel_slab *s, int64_t bytes);
 void slab_uncharge(vel_slab *s, uint64_t bytes);
+
+/* Bytes of allocated blocks and of charges. Needs no lock. */
+VEL_INLINE uint64_t slab_in_use(const vel_slab *s) {
+    return atomic_get_relaxed(&s->used) + atomic_get_relaxed(&s->charged);
+}
 
 VEL_INLINE uint8_t *slab_at(const vel_slab *s, vel_ref ref) {
     return s->bases[ref >> SLAB_REF_REGION_SHIFT] +

@@ -108,7 +108,7 @@ static uint32_t spare_take(vel_slab *s, bool huge) {
 vel_status slab_memory_take(vel_slab *s, uint64_t bytes) {
     while (s->budget && s->memory + s->charged + bytes > s->budget) {
         if (slab_large_spare_drop(s)) continue;
-        if (!s->p->spare_count && s->soft) break;
+        if (!s->p->spare_count && (s->soft || s->overdraws)) break;
         if (!s->p->spare_count) return VEL_E_MEMORY_LIMIT;
         region_unmap(s, spare_remove(s, s->p->spare_count - 1));
     }
@@ -171,7 +171,7 @@ vel_status slab_region_open(vel_slab *s, bool huge, uint64_t *number) {
     if (*number) return VEL_OK;
     /* Zeroing a huge page can take milliseconds. If there is a preallocator but it has fallen
      * behind, use small pages, which spreads the cost over many writes. */
-    bool now = huge && !s->has_preallocator;
+    bool now = huge && !s->has_preallocator && !s->overdraws;
     vel_status status = region_map(s, now, number);
     /* Also use small pages close to the budget. */
     if (status == VEL_E_MEMORY_LIMIT && now) status = region_map(s, false, number);
@@ -192,7 +192,7 @@ void slab_region_close(vel_slab *s, uint32_t number) {
     struct slab_private *p = s->p;
     region *r = &p->regions[number];
     r->class = CLASS_SPARE;
-    if (spare_fits(p, r)) {
+    if (spare_fits(p, r) && !slab_exceeds_budget(s)) {
         p->spares[p->spare_count++] = number;
         p->spare_bytes += r->touched;
     } else {

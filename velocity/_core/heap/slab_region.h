@@ -45,6 +45,9 @@ typedef struct {
     uint32_t regions;
     uint32_t fresh;        /* region with blocks that were never allocated, 0: none */
     uint32_t partial;      /* first region with freed blocks, 0: none */
+    bool overdrawn;        /* it has gained blocks beyond the budget */
+    uint64_t used;         /* blocks currently allocated */
+    uint64_t quota;        /* if overdrawn: `used` before the first of those blocks */
     uint64_t end;          /* after slab_sort: where the class would end without free blocks */
 } slab_class;
 
@@ -77,6 +80,9 @@ VEL_INLINE uint64_t page_ceil(uint64_t bytes) {
 }
 VEL_INLINE void slab_memory_add(vel_slab *s, int64_t bytes) {
     atomic_set_relaxed(&s->memory, s->memory + (uint64_t)bytes);
+}
+VEL_INLINE bool slab_exceeds_budget(const vel_slab *s) {
+    return s->budget && !s->soft && s->memory + s->charged > s->budget;
 }
 VEL_INLINE void slab_used_add(vel_slab *s, int64_t bytes) {
     atomic_set_relaxed(&s->used, s->used + (uint64_t)bytes);

@@ -20,6 +20,7 @@
 #include "log/lock.h"
 #include "query/column_cache.h"
 #include "queue/timer.h"
+#include "write/headroom.h"
 
 #include <unistd.h>
 
@@ -75,8 +76,22 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     return status;
 }
 
+/* Warm up, so that open fails if the documents exceed max_memory. Only the bytes in use count,
+ * because the cold blocks that they replace keep their memory until the end. */
+static vel_status warm_up_now(vel_engine *e, vel_error *error) {
+    pthread_mutex_lock(&e->commit_lock);
+    e->slab.soft = true;
+    pthread_mutex_unlock(&e->commit_lock);
+    vel_status status = warm_up_all(e, NULL, error);
+    pthread_mutex_lock(&e->commit_lock);
+    e->slab.soft = e->options.soft_limit;
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
 /* Reserve part of max_memory for the write buffer. Data that is already loaded may occupy it. */
 static void reserve_write_buffer(vel_engine *e) {
+    _Static_assert(HEADROOM_BYTES_MAX <= WRITE_BUFFER_FULL, "the headroom must fit at open");
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
     e->keyspaces.buffer_limit = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
@@ -175,8 +190,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->log.writers_wait = e->options.sync_writes;
     if (!status && e->options.read_only) open_files_raise_limit(&e->log.files);
     if (!status) status = open_parts(e, error);
-    /* Warm up now, so that open fails if the documents exceed max_memory. */
-    if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_all(e, NULL, error);
+    if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_now(e, error);
     if (status) {
         if (e->keyspaces.replaying && (status == VEL_E_CORRUPT || status == VEL_E_IO))
             snprintf(refused, VEL_WHAT_MAX, "indexes were rebuilt: %.250s", error->what);

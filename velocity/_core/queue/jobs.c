@@ -129,7 +129,8 @@ static vel_status run_step(step *s, vel_choose choose, void *context) {
     vel_write w;
     write_begin(&w, q->c, q->name, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     s->now = clock_wall_ns();
-    int flags = apply_flags(q->mode) | APPLY_NO_WAIT;  /* Python waits for space on a full disk */
+    /* Python waits for space on a full disk. */
+    int flags = apply_flags(q->mode) | APPLY_NO_WAIT | APPLY_HEADROOM;
     return finish_write(
         q, engine_apply_chosen(q->e, &w, choose, context, s->now, flags, &outcome, q->error),
         &outcome);

@@ -11,6 +11,7 @@
 #include "write/commit.h"
 #include "write/deterministic.h"
 #include "write/disk_full.h"
+#include "write/headroom.h"
 #include "write/ids.h"
 #include "write/request_mark.h"
 #include "write/slots.h"
@@ -33,6 +34,7 @@ typedef struct {
     uint64_t frame_size;   /* bytes, header included; 0: nothing to log */
     uint32_t op_count;
     bool indexed;          /* the batch changes an index */
+    bool headroom;         /* this attempt may use the headroom */
 } batch;
 
 /* Whether `defines` already has an entry for the collection. The list is short. */
@@ -40,6 +42,13 @@ static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
     for (size_t at = 0; at < defines->size; at += 12 + load_u32(defines->data + at + 4))
         if (load_u32(defines->data + at) == c->index) return true;
     return false;
+}
+
+static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
+    e->slab.overdraws = headroom_allows(e, (int64_t)(names_memory(c->names) - c->names_charged));
+    vel_status status = catalog_charge_names(e, c);
+    e->slab.overdraws = false;
+    return status;
 }
 
 /* Append to `defines` one entry for each collection whose new field names this batch must log, and
@@ -54,6 +63,7 @@ VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) 
         if (vel_likely(names == c->names_logged) || is_defined(defines, c)) continue;
         vel_status status = catalog_charge_names(b->e, c);
         if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* from other writes */
+        if (status && b->headroom) status = charge_names_to_headroom(b->e, c);
         if (status) return status;
         if (!b->e->directory) { c->names_logged = names; continue; }
         /* An entry has the collection's index, the payload size, the name count and the payload.
@@ -153,6 +163,17 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         before = at;
     }
     return VEL_OK;
+}
+
+/* The bytes of a batch's new blocks, less those of the blocks that they replace. */
+static int64_t block_growth(const vel_engine *e, const write_plan *plans, size_t count) {
+    int64_t growth = 0;
+    for (const write_plan *p = plans; p < plans + count; p++) {
+        if (!p->writes || p->deletes) continue;
+        growth += (int64_t)slab_class_size(block_size(e, p->record.size));
+        if (p->old.ref && !p->previous) growth -= (int64_t)slab_block_size(&e->slab, p->old.ref);
+    }
+    return growth;
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -332,19 +353,22 @@ static void notify_waiters(vel_engine *e, const vel_write *writes, const write_p
 }
 
 VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan *plans,
-                                   size_t count, int64_t now, int flags, vel_outcome *outcome,
-                                   vel_error *error) {
+                                   size_t count, int64_t now, int flags, bool headroom,
+                                   vel_outcome *outcome, vel_error *error) {
     vel_status status = plan_batch(e, writes, plans, count, now, flags, outcome, error);
     if (status) return status;
     bool writes_any = false;
     for (size_t i = 0; i < count && !writes_any; i++) writes_any = plans[i].writes;
     if (!writes_any) return VEL_OK;
 
-    batch b = {e, writes, plans, FRAME_HEADER_SIZE, 0, e->index_batch->count > 0};
+    batch b = {e, writes, plans, FRAME_HEADER_SIZE, 0, e->index_batch->count > 0, headroom};
     vel_buffer defines = {0};
     uint8_t *frame = NULL;
     status = size_defines(&b, count, &defines);
+    if (vel_unlikely(headroom))
+        e->slab.overdraws = headroom_allows(e, block_growth(e, plans, count));
     if (!status) status = reserve(&b, count);
+    if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
         e->log.frees_space = only_deletes(&b, count);
         status = log_begin(&e->log, b.frame_size, (flags & APPLY_NONBLOCK) != 0, &frame, error);
@@ -372,6 +396,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 /* What has been done so that a batch can be retried. */
 typedef struct {
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
+    bool headroom;           /* no more memory can be freed, so it uses the headroom */
     uint8_t memory_rounds;
     uint64_t reclaims_seen;  /* see disk_full_retry */
 } retry_state;
@@ -389,8 +414,12 @@ static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, i
         return r->rebuilt ? VEL_OK : status;
     case VEL_E_MEMORY_LIMIT:
         if (nonblock) return VEL_BUSY;
-        if (!r->memory_rounds++) engine_collect(e);
-        else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) break;
+        if (!r->memory_rounds++) {
+            engine_collect(e);
+        } else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) {
+            if (r->headroom || !(flags & APPLY_HEADROOM)) break;
+            r->headroom = true;
+        }
         return VEL_OK;
     case VEL_E_IO:
         return disk_full_retry(e, flags, &r->reclaims_seen, error) ? VEL_OK : status;
@@ -416,9 +445,10 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
         if (choose) status = choose(context, writes, error);
         /* Inlined twice: most batches have one operation, and that version has no loops. */
         if (!status && count == 1)
-            status = apply_locked(e, writes, plans, 1, now, flags, outcome, error);
+            status = apply_locked(e, writes, plans, 1, now, flags, retry.headroom, outcome, error);
         else if (!status)
-            status = apply_locked(e, writes, plans, count, now, flags, outcome, error);
+            status =
+                apply_locked(e, writes, plans, count, now, flags, retry.headroom, outcome, error);
         if (vel_unlikely(status)) retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
         commit_end(e, outcome, next_expiry);
         if (vel_likely(!status) || (status = prepare_retry(e, status, flags, &retry, error))) break;

@@ -14,6 +14,7 @@ enum {
     APPLY_NO_WAIT = 4,       /* fail at once on a full disk instead of waiting for compaction */
     APPLY_SEQUENTIAL = 8,    /* deterministic engines: operation i happens at now + i */
     APPLY_HAS_GIL = 16,
+    APPLY_HEADROOM = 32,     /* at max_memory, use the headroom (headroom.h) instead of failing */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {

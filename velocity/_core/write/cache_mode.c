@@ -77,7 +77,7 @@ vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_ch
     uint64_t needed = 0;
     for (size_t i = 0; i < count; i++) needed += writes[i].body_size + writes[i].id_size;
     if (needed > e->cache.budget / 2) return VEL_E_MEMORY_LIMIT;
-    uint64_t used = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->slab.charged);
+    uint64_t used = slab_in_use(&e->slab);
     vel_status status =
         used + needed > usage_limit(e) ? evict_bytes(e, false, needed, now, flags, error) : VEL_OK;
     if (status && status != VEL_NOT_FOUND) return status;

@@ -2,18 +2,19 @@
 #include "write/soft_limit.h"
 
 #include "keydir/prune.h"
+#include "write/headroom.h"
 
 /* Free blocks and cached columns do not count, because a write can use their memory. */
-static bool fits(const vel_engine *e, uint64_t size) {
-    uint64_t used = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->slab.charged);
-    return used + size <= e->slab.budget + atomic_get_relaxed(&e->column_memory);
+static bool fits(const vel_engine *e, uint64_t size, bool headroom) {
+    uint64_t limit = e->slab.budget + (headroom ? headroom_size(e) : 0);
+    return slab_in_use(&e->slab) + size <= limit + atomic_get_relaxed(&e->column_memory);
 }
 
-vel_status soft_limit_check(vel_engine *e, uint64_t size, bool nonblock) {
-    if (!e->slab.budget || fits(e, size)) return VEL_OK;
+vel_status soft_limit_check(vel_engine *e, uint64_t size, bool headroom, bool nonblock) {
+    if (!e->slab.budget || fits(e, size, headroom)) return VEL_OK;
     if (nonblock) return VEL_BUSY;
     engine_collect(e);
-    return fits(e, size) ? VEL_OK : VEL_E_MEMORY_LIMIT;
+    return fits(e, size, headroom) ? VEL_OK : VEL_E_MEMORY_LIMIT;
 }
 
 vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags) {
@@ -22,5 +23,5 @@ vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t
         if ((w->kind == WRITE_PUT || w->kind == WRITE_MERGE || w->kind == WRITE_EDIT) &&
             w->collection->level)
             size += RECORD_HEADER_SIZE + w->body_size + (w->id ? w->id_size : 0);
-    return size ? soft_limit_check(e, size, (flags & APPLY_NONBLOCK) != 0) : VEL_OK;
+    return size ? soft_limit_check(e, size, false, (flags & APPLY_NONBLOCK) != 0) : VEL_OK;
 }

@@ -12,8 +12,8 @@
 
 /* Returns VEL_E_MEMORY_LIMIT if `size` more bytes would exceed max_memory, or VEL_BUSY if
  * `nonblock` is set and memory must be reclaimed to decide. Requires: engine_enter, unless
- * `nonblock` is set. */
-vel_status soft_limit_check(vel_engine *e, uint64_t size, bool nonblock);
+ * `nonblock` is set. `headroom` adds the headroom (headroom.h) to the limit. */
+vel_status soft_limit_check(vel_engine *e, uint64_t size, bool headroom, bool nonblock);
 /* soft_limit_check for the local writes of a batch. It exempts deletes, the records of other nodes
  * and the internal collections, which are local. */
 vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags);

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from velocity.py.api.queue.store import JobStore
 from velocity.py.backends.direct_queue import EngineJobStore
+from velocity.py.cluster.node.admission import headroom
 
 if TYPE_CHECKING:
     from velocity.py.cluster.replicated import ReplicatedCollection
@@ -19,6 +20,10 @@ if TYPE_CHECKING:
 class ReplicatedJobStore(JobStore):
     jobs: ReplicatedCollection
     wait_slice = EngineJobStore.wait_slice
+
+    claim = headroom()(JobStore.claim)
+    change = headroom()(JobStore.change)
+    renew = headroom()(JobStore.renew)
 
     def time(self) -> int:
         return self.jobs._node.now()

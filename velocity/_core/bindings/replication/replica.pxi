@@ -9,7 +9,7 @@ cdef extern from "write/replica.h" nogil:
     void engine_set_clock(vel_engine *e, int64_t now)
 
 cdef extern from "write/soft_limit.h" nogil:
-    vel_status soft_limit_check(vel_engine *e, uint64_t size, bint nonblock)
+    vel_status soft_limit_check(vel_engine *e, uint64_t size, bint headroom, bint nonblock)
 
 
 def set_applying(Engine engine not None, bint applying):
@@ -56,15 +56,15 @@ def skip_collection_numbers(Engine engine not None, uint32_t number):
         replica_skip_ids(engine.e, number)
 
 
-def check_memory(Engine engine not None, uint64_t size):
+def check_memory(Engine engine not None, uint64_t size, bint headroom=False):
     """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
     cdef vel_engine *e = engine.e
-    cdef vel_status status = soft_limit_check(e, size, True)
+    cdef vel_status status = soft_limit_check(e, size, headroom, True)
     if status == VEL_BUSY:
         with nogil:
             status = engine_enter(e)
             if not status:
-                status = soft_limit_check(e, size, False)
+                status = soft_limit_check(e, size, headroom, False)
                 engine_leave(e)
     if status:
         raise_status(e, status, NULL)

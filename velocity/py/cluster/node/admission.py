@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
 from velocity.py.cluster.node.node import Node
@@ -12,6 +14,18 @@ REMOVALS = {
     "clear", "delete", "delete_many", "delete_where", "drop_collection", "drop_index", "expire",
     "find_one_and_delete", "pop", "popitem",
 }  # fmt: skip
+
+_has_headroom = ContextVar("has_headroom", default=False)
+
+
+@contextmanager
+def headroom() -> Iterator[None]:
+    """Admit the writes of this block into the headroom for jobs and locks (write/headroom.h)."""
+    token = _has_headroom.set(True)
+    try:
+        yield
+    finally:
+        _has_headroom.reset(token)
 
 
 def adds_data(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
@@ -26,4 +40,5 @@ def adds_data(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bo
 def admit(node: Node, size: int) -> None:
     """Raise MemoryLimitError unless `size` bytes fit besides this node's pending writes."""
     if node.replica.max_memory is not None:
-        node.replica.check_memory(size + sum(len(call.payload) for call in node.writes.calls()))
+        pending = sum(len(call.payload) for call in node.writes.calls())
+        node.replica.check_memory(size + pending, _has_headroom.get())

@@ -370,9 +370,9 @@ class Replica:
         """The limit that `check_memory` enforces, if there is one."""
         return self._config.max_memory
 
-    def check_memory(self, size: int) -> None:
+    def check_memory(self, size: int, headroom: bool = False) -> None:
         """Raise MemoryLimitError if `size` more bytes would exceed max_memory."""
-        self.reading(lambda db: check_memory(engine_of(db), size))
+        self.reading(lambda db: check_memory(engine_of(db), size, headroom))
 
     def set_clock(self, now: int) -> None:
         """Evaluate expiry in reads at this time, in ns, advanced by the steady clock."""

@@ -1,0 +1,26 @@
+/* headroom.h: memory beyond the budget for the state changes of existing jobs and locks, so that a
+ * full database keeps its leases and its queues can be drained.
+ *
+ * The bound applies to the bytes in use after a write, so a job of any size can be replaced.
+ *
+ * Threads: any.
+ */
+#ifndef VEL_HEADROOM_H
+#define VEL_HEADROOM_H
+
+#include "db/engine.h"
+
+#define HEADROOM_BYTES_MAX ((uint64_t)4 << 20)
+
+VEL_INLINE uint64_t headroom_size(const vel_engine *e) {
+    uint64_t part = e->options.max_memory / 16;
+    return part < HEADROOM_BYTES_MAX ? part : HEADROOM_BYTES_MAX;
+}
+
+/* Whether the bytes in use may grow by `growth`. */
+VEL_INLINE bool headroom_allows(const vel_engine *e, int64_t growth) {
+    return growth <= 0 ||
+           slab_in_use(&e->slab) + (uint64_t)growth <= e->slab.budget + headroom_size(e);
+}
+
+#endif
