@@ -24,10 +24,9 @@ EXPECTED = (
     r"requires Python 3\.",
     r"the layout is not used",
     r"^without its hooks, ",
-    # It requires privileges or network access, which no stage can install.
+    # It requires privileges, which no stage can install.
     r"^needs root,? to switch users",
     r"^cannot (create namespaces|mount .*) on this machine",
-    r"it cannot be cloned",
 )
 
 
