@@ -113,6 +113,7 @@ def test_a_full_text_index_finds_the_new_rows(module):
         ("CREATE UNIQUE INDEX x ON users (name)", "CREATE UNIQUE INDEX x ON users (name)"),
         ("CREATE TRIGGER x UPDATE ON users BEGIN SELECT new.age; END", "trigger 'x' was dropped"),
         ("CREATE TRIGGER x DELETE ON users BEGIN INSERT INTO users (age) VALUES (1); END", "'x'"),
+        ("CREATE TRIGGER x INSERT ON Invoices BEGIN SELECT age FROM users; END", "of table 'inv"),
         ("CREATE VIRTUAL TABLE x USING fts5(age, content=users)", "index 'x' is outdated"),
         ("CREATE VIEW x AS SELECT age FROM users", "view 'x' does not fit"),
         ("CREATE TABLE x (n REFERENCES users (age))", "table 'x' does not fit"),
@@ -241,3 +242,12 @@ def test_a_workbook_is_replaced_only_if_all_its_sheets_are_exported(path):
 def test_a_directory_and_the_files_of_a_database_are_not_replaced():
     assert_rejected("reserved in a data directory", to="db/MANIFEST")
     assert export("--format", "sqlite", to="db") == (2, "velocity export: db: Is a directory\n")
+
+
+def test_standard_output_that_appends_to_a_file_keeps_its_content():
+    command = [sys.executable, "-m", "velocity", "export", "-d", "db", "users", "-o", "/dev/stdout"]
+    with open("all.jsonl", "a") as file:
+        print("earlier", file=file, flush=True)
+        subprocess.run(command, stdout=file, check=True, timeout=DEADLINE)
+    first, *exported = Path("all.jsonl").read_text().splitlines()
+    assert (first, len(exported)) == ("earlier", len(USERS))

@@ -26,12 +26,12 @@ def replace_tables(source: sqlite3.Connection, path: str) -> list[str]:
     with closing(sqlite3.connect(path, LOCK_TIMEOUT, isolation_level=None)) as target, target:
         target.execute("PRAGMA foreign_keys = OFF")  # DROP TABLE would cascade to other tables
         target.execute("BEGIN EXCLUSIVE")  # waits for readers once, instead of at each cache spill
-        invalid_before = set(_invalid_views(target))
+        invalid_before = set(_invalid_dependents(target))
         warnings: list[str] = []
         for name, definition in tables.items():
             warnings += _replace(source, target, name, definition)
             warnings += _rebuild_text_indexes(target, name)
-        warnings += (each for each in _invalid_views(target) if each not in invalid_before)
+        warnings += (each for each in _invalid_dependents(target) if each not in invalid_before)
         for name in tables:
             warnings += _violated_foreign_keys(target, name)
     return warnings
@@ -106,13 +106,17 @@ def _indexed_columns(target: sqlite3.Connection, index: str) -> list[str]:
     return [name for (name,) in found]
 
 
+def _writable_columns(target: sqlite3.Connection, table: str) -> list[str]:
+    return [name for (name,) in target.execute("SELECT name FROM pragma_table_info(?)", (table,))]
+
+
 def _compile_writes(target: sqlite3.Connection, table: str, columns: list[str]) -> None:
     """Raise if one of the columns, or one that a trigger of the table uses, does not exist.
 
     CREATE TRIGGER checks no columns, and CREATE INDEX reads an unknown quoted name as a string.
     """
-    name = quoted(table)
-    writes = [f"INSERT INTO {name} SELECT * FROM {name}", f"DELETE FROM {name}"]
+    name, values = quoted(table), ",".join(map(quoted, _writable_columns(target, table)))
+    writes = [f"INSERT INTO {name} SELECT {values} FROM {name}", f"DELETE FROM {name}"]
     if columns:
         writes.append(f"UPDATE {name} SET " + ",".join(f"{quoted(c)} = NULL" for c in columns))
     for write in writes:
@@ -123,14 +127,23 @@ def _compile_writes(target: sqlite3.Connection, table: str, columns: list[str]) 
                 raise
 
 
-def _invalid_views(target: sqlite3.Connection) -> Iterator[str]:
-    for (name,) in target.execute("SELECT name FROM sqlite_master WHERE type = 'view'").fetchall():
+def _invalid_dependents(target: sqlite3.Connection) -> Iterator[str]:
+    """Describe the views that cannot be read, and the tables whose triggers cannot run."""
+    found = target.execute(
+        "SELECT type, name FROM sqlite_master WHERE type = 'view' OR type = 'table' AND "
+        "name COLLATE NOCASE IN (SELECT tbl_name FROM sqlite_master WHERE type = 'trigger')"
+    )
+    for kind, name in found.fetchall():
         try:
-            target.execute(f"SELECT * FROM {quoted(name)} LIMIT 0")
+            if kind == "view":
+                target.execute(f"SELECT * FROM {quoted(name)} LIMIT 0")
+            else:
+                _compile_writes(target, name, _writable_columns(target, name))
         except sqlite3.OperationalError as error:
             if not target.in_transaction:  # an I/O error has rolled it back
                 raise
-            yield f"view {name!r} does not fit the exported tables: {error}"
+            subject = "view" if kind == "view" else "a trigger of table"
+            yield f"{subject} {name!r} does not fit the exported tables: {error}"
 
 
 def _violated_foreign_keys(target: sqlite3.Connection, table: str) -> Iterator[str]:

@@ -27,6 +27,9 @@ from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.cluster.offline import with_complete_log
 from velocity.py.language.id_field import ID
 
+# These can link to a file that the shell has opened for appending, which must not be replaced.
+_STANDARD_OUTPUT = "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"
+
 
 def add_commands(commands: Any) -> None:
     parser = add_command(
@@ -51,6 +54,7 @@ def add_commands(commands: Any) -> None:
         "--output",
         metavar="FILE",
         default="-",
+        type=lambda path: "-" if path in _STANDARD_OUTPUT else path,
         help="output file; .gz, .bz2, .xz and .zst are compressed (standard output by default)",
     )
     parser.add_argument(
