@@ -181,6 +181,7 @@ INVALID = [
     lambda db: db["c"].find_one_and_update({}, {"$inc": {"n": HUGE}}),
     lambda db: db["c"].find_one_and_update({}, INC, ttl=-1),
     lambda db: db["c"].update("a", {"$set": {f"tags.{n}0000000": 1 for n in range(1, 9)}}),
+    lambda db: db.batch([Op("update", "c", "a", {"$set": {"tags.10000000": 1}})] * 8),
     lambda db: db["c"].put("", {}),
     lambda db: db["c"].put_many([("b", {}), ("c", {"n": {1}})]),
     lambda db: db["c"].create_index("n", where={"n": {"$near": 1}}),

@@ -30,7 +30,7 @@ from velocity.py.language.updates import read_update
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import CASRequest
 
-PADDING_MAX = 4 * LIST_FILL_MAX  # list items that one update may make every node allocate
+PADDING_MAX = 4 * LIST_FILL_MAX  # list items that one call may make every node allocate
 _ANY = "any"  # a valid name and id
 
 
@@ -109,7 +109,7 @@ class Validator:
         _check_level(consistency)
         if not has_operators(fields):
             return [("update", self._empty, id, fields, ttl, None)]
-        _check_growth([path for paths in fields.values() for path in paths if "." in path])
+        _check_growth([fields])
         program: Any = self._empty._edit_program(fields)
         if program is not None:
             return [("edit", self._empty, id, program, ttl, None)]
@@ -135,7 +135,9 @@ class Validator:
             yield kind, self._empty, id, fields, ttl, expected
 
     def _operations(self, operations: Any, kinds: tuple[str, ...]) -> Iterator[Op]:
-        for op in checked(_ordered(operations), kinds):
+        ops = list(checked(_ordered(operations), kinds))
+        _check_growth(op.fields for op in ops if op.kind == "update" and has_operators(op.fields))
+        for op in ops:
             check = self._update if op.kind == "update" else self._put
             yield from check(op.id, {} if op.fields is None else op.fields, ttl=op.ttl)
 
@@ -152,11 +154,12 @@ def _check_level(consistency: Any) -> None:
         Consistency(consistency)
 
 
-def _check_growth(paths: list[str]) -> None:
+def _check_growth(updates: Iterable[Any]) -> None:
     """A position beyond the end of a list pads it, so a short update can exhaust the memory."""
+    paths = (path for update in updates for its in update.values() for path in its if "." in path)
     positions = (list_position(part) or 0 for path in paths for part in path.split("."))
     if sum(min(each, LIST_FILL_MAX) for each in positions) > PADDING_MAX:
-        raise ValueError("the update may build more than a document can hold")
+        raise ValueError("the updates may build more than a document can hold")
 
 
 def _ordered(items: Any) -> Any:

@@ -6,6 +6,7 @@ A numeric component indexes a list. Nothing here copies: the caller must own the
 from __future__ import annotations
 
 import re
+from itertools import pairwise
 from typing import Any
 
 from velocity._core.errors import QueryError
@@ -47,15 +48,12 @@ def check_conflicts(touched: list[tuple[str, str]]) -> None:
 
     The result would depend on the order. `touched` holds (operator, path) pairs.
     """
-    seen: set[str] = set()
-    for operator, path in sorted(touched, key=lambda item: item[1].split(".")):
-        parts = path.split(".")
-        for size in range(1, len(parts) + 1):
-            if ".".join(parts[:size]) in seen:
-                raise QueryError(
-                    f"{operator} {path!r}: the update also changes this path or one of its parents"
-                )
-        seen.add(path)
+    ordered = sorted(touched, key=lambda item: item[1].split("."))
+    for (_, before), (operator, path) in pairwise(ordered):
+        if f"{path}.".startswith(f"{before}."):
+            raise QueryError(
+                f"{operator} {path!r}: the update also changes this path or one of its parents"
+            )
 
 
 def list_position(part: str) -> int | None:
