@@ -10,6 +10,7 @@ import velocity
 from support.store import contents
 from support.watching import drain, places, plain, replay
 from velocity import HistoryLostError
+from velocity._core.engine import with_commit_lock
 
 
 def write(users, count=50):
@@ -178,14 +179,15 @@ def test_memory_only_history_is_a_bounded_ring_buffer():
             watch.close()
 
 
-def test_ring_buffer_is_freed_with_the_last_stream():
+@pytest.mark.parametrize("during_commit", [False, True])
+def test_ring_buffer_is_freed_with_the_last_stream(during_commit):
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("a", {})
         before = db.stats().memory_usage
-        watch = users.watch()
+        watches = [users.watch()]
         assert db.stats().memory_usage > before
-        del watch
+        with_commit_lock(db._backend.engine, watches.clear) if during_commit else watches.clear()
         assert db.stats().memory_usage == before
         with pytest.raises(HistoryLostError):
             users.watch(since=0)

@@ -33,7 +33,8 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
     vel_engine *e = r->engine;
     vel_status status = engine_usable(e);
     if (status) return status;
-    if (!e->directory && !e->changes && (status = ring_open(&e->ring, e))) return status;
+    changes_trim(e);
+    if (!e->directory && !e->ring.data && (status = ring_open(&e->ring, e))) return status;
     *newest = e->log.seq;
     *floor = e->directory ? 0 : e->ring.floor;
     if (since == CHANGES_NOW) {
@@ -48,7 +49,6 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
         if (!status && e->directory && since < e->log.seq &&
             !find_segment(&e->log, since + 1, floor))
             status = VEL_NOT_FOUND;
-        if (status && !e->changes) ring_close(&e->ring, e);
         if (status) return status;
     }
     r->at = since == e->log.seq ? e->ring.tail : e->ring.head;
@@ -58,25 +58,20 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
         r->at = last->tail;
     }
     r->seq = since;
+    leaf_lock(&e->watch_lock);
     r->next = e->changes;
     atomic_set_relaxed(&e->changes, r);
+    pthread_mutex_unlock(&e->watch_lock);
     return VEL_OK;
 }
 
-vel_status changes_try_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                            uint32_t position, uint64_t *floor, uint64_t *newest) {
-    *r = (vel_changes){.engine = e, .collection = c};
-    if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
-    vel_status status = open_locked(r, since, position, floor, newest);
-    pthread_mutex_unlock(&e->commit_lock);
-    return status;
-}
-
 vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                        uint32_t position, uint64_t *floor, uint64_t *newest) {
+                        uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest) {
     *r = (vel_changes){.engine = e, .collection = c};
-    pthread_mutex_lock(&e->commit_lock);
+    if (mode == MODE_BLOCKING) pthread_mutex_lock(&e->commit_lock);
+    else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
     vel_status status = open_locked(r, since, position, floor, newest);
+    if (status) changes_trim(e);
     pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
@@ -85,12 +80,18 @@ void changes_close(vel_changes *r) {
     vel_engine *e = r->engine;
     buffer_free(&r->window);
     if (engine_is_inherited(e)) return;  /* the locks still have the parent's state */
-    pthread_mutex_lock(&e->commit_lock);
+    leaf_lock(&e->watch_lock);
     vel_changes **at = &e->changes;
     while (*at && *at != r) at = &(*at)->next;
     if (*at) atomic_set_relaxed(at, r->next);
-    if (!e->changes) ring_close(&e->ring, e);
+    pthread_mutex_unlock(&e->watch_lock);
+    if (e->directory || pthread_mutex_trylock(&e->commit_lock)) return;
+    changes_trim(e);
     pthread_mutex_unlock(&e->commit_lock);
+}
+
+void changes_trim(vel_engine *e) {
+    if (!atomic_get_relaxed(&e->changes)) ring_close(&e->ring, e);
 }
 
 void changes_stop(vel_changes *r) {
@@ -127,11 +128,14 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
 static uint64_t lowest_position(const vel_engine *e, uint64_t reach) {
     engine_requires_lock(e);
     uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
+    pthread_mutex_t *lock = (pthread_mutex_t *)&e->watch_lock;
+    leaf_lock(lock);
     for (const vel_changes *r = e->changes; r; r = r->next) {
         if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
         uint64_t seq = atomic_get_acquire(&r->seq);
         if (seq >= reach && seq < held) held = seq;
     }
+    pthread_mutex_unlock(lock);
     return held;
 }
 

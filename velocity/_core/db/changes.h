@@ -16,9 +16,9 @@
  * A reader sees only acknowledged writes that cannot be rolled back: durable writes in sync_writes
  * mode, otherwise applied writes.
  *
- * Threads: commit_lock guards the engine's list of readers and the ring. One thread at a time uses
- * a reader, except for changes_wait and changes_stop. Waiting takes watch_lock, an innermost lock
- * like wake_lock. Writers take it only when a reader exists.
+ * Threads: commit_lock guards the ring. One thread at a time uses a reader, except for changes_wait
+ * and changes_stop. watch_lock, an innermost lock like wake_lock, guards waiting and the engine's
+ * list of readers. Adding a reader takes both. Writers take watch_lock only when a reader exists.
  */
 #ifndef VEL_CHANGES_H
 #define VEL_CHANGES_H
@@ -35,7 +35,7 @@
 typedef struct vel_engine vel_engine;
 
 typedef struct vel_changes {
-    struct vel_changes *next;     /* commit_lock */
+    struct vel_changes *next;     /* watch_lock */
     vel_engine *engine;
     vel_collection *collection;   /* NULL: all collections */
     uint64_t seq;                 /* atomic: last frame that is completely read */
@@ -74,10 +74,7 @@ typedef struct {
  * VEL_NOT_FOUND if that position is outside the history, whose bounds are *floor and *newest, or
  * VEL_E_MEMORY_LIMIT if the ring does not fit. Call without the GIL. */
 vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                        uint32_t position, uint64_t *floor, uint64_t *newest);
-/* Like changes_open, but returns VEL_BUSY instead of waiting for commit_lock. */
-vel_status changes_try_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                            uint32_t position, uint64_t *floor, uint64_t *newest);
+                        uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest);
 /* Replace *out with the next changes: at most CHANGES_BATCH, of which only the first may be larger
  * than a window. Returns VEL_OK, with *count 0 if there is nothing new; VEL_NOT_FOUND if compaction
  * or the ring has overtaken the reader; or VEL_E_*, in which case the *count changes read before
@@ -91,8 +88,11 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns);
 /* Interrupt the current wait and all later ones, and stop retaining log history. Call from any
  * thread. */
 void changes_stop(vel_changes *r);
-/* Requires: no active call on the reader. Call without the GIL. */
+/* Never waits for a commit, because any thread may drop the last reference to a change stream.
+ * Requires: no active call on the reader. Call without the GIL. */
 void changes_close(vel_changes *r);
+/* Free the ring if it has no reader, as after a close during a commit. Requires commit_lock. */
+void changes_trim(vel_engine *e);
 
 /* The sequence number after which frames are retained for readers, including those in other
  * processes (log/pins.h); UINT64_MAX if there are none. Requires commit_lock and a directory. */

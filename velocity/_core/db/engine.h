@@ -19,7 +19,7 @@
  *   - `reap_lock` is held by the thread that reaps expired documents.
  *   - `prealloc_lock` (vel_log) is held while log files grow. A thread that holds commit_lock only
  *     tries it.
- *   - `watch_lock` is held to wait for changes and to wake the waiters (changes.h).
+ *   - `watch_lock` guards the readers of the change feed, and their waits (changes.h).
  *   Lock order: reap_lock, compaction_lock, catalog_lock, sync leadership, manifest_lock,
  *   prealloc_lock, columns_lock (column_cache.h), commit_lock, and then one of lookup_lock,
  *   wake_lock and watch_lock. Take no lock while pinned.
@@ -132,7 +132,7 @@ struct vel_engine {
     bool flusher_idle;                  /* the flusher is waiting to be woken; commit_lock */
     bool spare_requested;               /* the preallocator is to map a slab region; commit_lock */
 
-    /* The feed readers (NULL if none), guarded by commit_lock, and the condition they wait on. */
+    /* The feed readers (NULL if none), guarded by watch_lock, and the condition they wait on. */
     vel_changes *changes;
     vel_change_ring ring;  /* memory-only mode, while a reader exists */
     pthread_mutex_t watch_lock;

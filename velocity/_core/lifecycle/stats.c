@@ -23,6 +23,7 @@ static void count_building(const vel_collection *c, vel_stats *out) {
 void engine_stats(vel_engine *e, vel_stats *out) {
     *out = (vel_stats){.index_progress = 1};
     pthread_mutex_lock(&e->commit_lock);
+    changes_trim(e);
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
         if (c->dropped) continue;

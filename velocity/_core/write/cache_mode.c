@@ -104,7 +104,7 @@ bool reclaim_memory(vel_engine *e) {
 vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                                    uint32_t position, uint64_t *floor, uint64_t *newest) {
     vel_status status;
-    do status = changes_open(r, e, c, since, position, floor, newest);
+    do status = changes_open(r, e, c, since, position, MODE_BLOCKING, floor, newest);
     while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e));
     return status;
 }

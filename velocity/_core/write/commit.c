@@ -52,7 +52,8 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     if (first) e->flusher_idle = false;  /* wake it once, not on every write until it runs */
     if (vel_unlikely(e->limbo.bytes > LIMBO_MAX)) epoch_collect(&e->limbo, &e->slab);
     e->limbo.attached = false;
-    bool watched = e->changes && !e->options.sync_writes;
+    if (vel_unlikely(e->ring.data)) changes_trim(e);
+    bool watched = atomic_get_relaxed(&e->changes) && !e->options.sync_writes;
     bool preallocate = background_request_region(e) | log_needs_prealloc(&e->log);
     bool checkpoint = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
     if (vel_unlikely(checkpoint)) e->keyspaces.checkpointer_notified = true;

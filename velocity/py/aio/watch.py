@@ -1,8 +1,8 @@
 """A watch for asyncio: `async for event in users.watch()`.
 
 Reads run on the database's executor. A wait can last indefinitely and must not occupy one of its
-threads, so the watch has its own thread, which also frees it. All waiting tasks share one future,
-which that thread completes.
+threads, so the watch has its own thread. All waiting tasks share one future, which that thread
+completes.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class WatchOpening:
         self.error: Exception = VelocityError(
             "the process forked before this change stream was open. Call watch() again"
         )
-        self._barrier, self._barriers, self._is_freed = threading.Event(), runner.barriers, False
+        self._barrier, self._barriers, self._closed = threading.Event(), runner.barriers, False
         detect_fork()
         wait = 0 if self._barriers else OPENING_WAIT
         self._barriers.add(self._barrier)
@@ -59,19 +59,19 @@ class WatchOpening:
             self.error = error
         finally:
             self._lift_barrier()
-        if self._is_freed:
-            self._free()
+        if self._closed:
+            self.close()
 
     def _lift_barrier(self) -> None:
         self._barriers.discard(self._barrier)
         self._barrier.set()
 
-    def _free(self) -> None:
-        """Free the watch, now or as soon as it is open."""
-        self._is_freed = True
+    def close(self) -> None:
+        """Close the watch, now or as soon as it is open."""
+        self._closed = True
         self._lift_barrier()
         if self.watch is not None:
-            self.watch._free()
+            self.watch.close()
 
 
 class AsyncWatch(AsyncIterator[ChangeEvent]):
@@ -87,18 +87,12 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     def __init__(self, watch: Watch | WatchOpening, run: _Run) -> None:
         self._source, self._run, self._closed = watch, run, False
         self._reset_thread()
-        self._start_thread()
         reset_on_fork(self, AsyncWatch._reset_thread)
 
     def _reset_thread(self) -> None:
         self._requests: SimpleQueue[_WaitRequest | None] = SimpleQueue()
         self._future: asyncio.Future[None] | None = None  # of the latest request
         self._has_thread = False
-
-    def _start_thread(self) -> None:
-        if not self._has_thread:
-            self._has_thread = True
-            BackgroundThread("velocity-watch", _wait_for_changes, self._source, self._requests)
 
     @property
     def _watch(self) -> Watch | None:
@@ -177,7 +171,9 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         """Wait for at most `timeout` seconds until changes may follow `sequence`."""
         loop = asyncio.get_running_loop()
         detect_fork()
-        self._start_thread()  # in a forked child
+        if not self._has_thread:
+            BackgroundThread("velocity-watch", _wait_for_changes, self._requests)
+            self._has_thread = True
         future = self._future
         if future is None or future.done() or future.get_loop() is not loop:
             future = self._future = loop.create_future()
@@ -194,15 +190,12 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     def _end(self) -> None:
         if not self._closed:
             self._closed = True
-            if (watch := self._watch) is not None:
-                watch.close()
+            self._source.close()
         self._requests.put(None)
 
 
-def _wait_for_changes(
-    source: Watch | WatchOpening, requests: SimpleQueue[_WaitRequest | None]
-) -> None:
-    """Complete the future of each request once there may be changes, and finally free the watch."""
+def _wait_for_changes(requests: SimpleQueue[_WaitRequest | None]) -> None:
+    """Complete the future of each request once there may be changes."""
     while request := requests.get():
         watch, sequence, future = request
         with contextlib.suppress(VelocityError):  # the next read raises it
@@ -210,4 +203,3 @@ def _wait_for_changes(
                 check_main_thread()
         with contextlib.suppress(RuntimeError):  # the loop is closed
             future.get_loop().call_soon_threadsafe(future.set_result, None)
-    source._free()

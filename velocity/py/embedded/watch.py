@@ -153,15 +153,7 @@ class Watch(Iterator[ChangeEvent]):
     def close(self) -> None:
         """Close the stream and wake any waiting thread. Closing it again has no effect."""
         self._closed = True
-        if (reader := self._reader) is not None:
-            reader.stop()
-
-    def _free(self) -> None:
-        """Close the stream, and free an engine's reader, which waits for the commit lock."""
-        self.close()
-        if type(self) is Watch:  # a subclass may still be using its own kind of reader
-            with self._lock:
-                self._reader, self._events = None, iter(())
+        self._reader.stop()
 
 
 def _id_filter(filter: Mapping[str, Any]) -> MakeEvent:

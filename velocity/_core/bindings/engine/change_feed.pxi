@@ -4,8 +4,8 @@ from collections import deque
 
 cdef extern from "db/changes.h" nogil:
     void changes_pass(vel_changes *r)
-    vel_status changes_try_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                                uint32_t position, uint64_t *floor, uint64_t *newest)
+    vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
+                            uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest)
 
 cdef extern from "write/cache_mode.h" nogil:
     vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
@@ -54,8 +54,8 @@ cdef class ChangeReader:
         self.make, self.skipped = make, skipped
         self.ready = deque()
         with nogil:
-            status = changes_try_open(&self.r, collection.e, collection.c, at, start_position,
-                                      &floor, &newest)
+            status = changes_open(&self.r, collection.e, collection.c, at, start_position,
+                                  MODE_NONBLOCK, &floor, &newest)
         if status == VEL_BUSY or status == VEL_E_MEMORY_LIMIT:
             before_commit_wait()
             with nogil:

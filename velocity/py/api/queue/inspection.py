@@ -36,8 +36,7 @@ def final_info(store: JobStore, id: str, end: float) -> JobInfo | None:
             if not store.jobs._backend.capabilities.watch:
                 time.sleep(min(left, POLL))
             elif changes is None:
-                changes = store.jobs.watch({"_id": id})
-                stack.callback(changes._free)  # a traceback could carry it to an event loop
+                changes = stack.enter_context(store.jobs.watch({"_id": id}))
                 stack.enter_context(on_cancel(changes.close))
             else:
                 try:
