@@ -139,6 +139,41 @@ def test_a_change_stream_that_disconnects_delays_no_handshake(db, server):
             assert_serves_reads(server)
 
 
+def test_any_thread_can_drop_a_change_stream(db):
+    watches = [db["users"].watch()]
+    with ThreadPoolExecutor() as threads, long_commit(db):
+        threads.submit(watches.clear).result(DEADLINE)
+
+
+def test_a_thread_remains_for_other_calls_while_one_waits(db, monkeypatch):
+    monkeypatch.setattr("velocity.py.server.serving.IDLE", 0)
+    with (
+        velocity.serve(db, "127.0.0.1:0") as server,
+        connect(server) as remote,
+        ThreadPoolExecutor() as threads,
+    ):
+        with long_commit(db):
+            before = requests(server)
+            stats = threads.submit(remote.stats)
+            eventually(lambda: requests(server) > before)
+            for _ in range(5):
+                assert "users" in remote.list_collections()
+        assert stats.result(DEADLINE)
+
+
+def test_the_waiting_writes_of_a_closed_connection_are_discarded(db, server):
+    with Caller(*server.addresses, db["users"]) as caller:
+        caller.get("u1")
+        with long_commit(db):
+            for request, id in enumerate(["begun", "waiting"], 3):
+                call = caller.names.put(id, {})
+                caller.send(request, call.kind, call.payload)
+            caller.socket.close()
+            eventually(lambda: not server.clients)
+    server.close()  # which waits for its workers
+    assert "waiting" not in db["users"]
+
+
 def test_http_probes_are_answered(db):
     with console(db) as page, long_commit(db):
         assert fetch(page.url, "livez")["ok"] and fetch(page.url, "readyz")["ok"]

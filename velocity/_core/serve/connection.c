@@ -23,9 +23,15 @@
 #define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (server.c) */
 #endif
 
+static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
+    return &s->writes[(size_t)(c - s->slots) % WRITE_POOLS].queue;
+}
+
 /* --- closing ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
+    /* The client has reported its waiting writes as failed, and may send newer ones. */
+    if (c->open) job_queue_withdraw(writes_of(s, c), (uint32_t)(c - s->slots));
     parked_end(s, c);
     poller_remove(s->poller, c->fd, key_of(s, c));
     fork_lock();
@@ -114,10 +120,6 @@ static bool send_out(vel_connection *c) {
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
-
-static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
-    return &s->writes[(size_t)(c - s->slots) % WRITE_POOLS].queue;
-}
 
 /* Put a job in a queue, or park it if that is NULL. */
 static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
@@ -304,6 +306,8 @@ static bool receive(vel_server *s, vel_connection *c) {
     if (size < 0) return errno == EAGAIN || errno == EWOULDBLOCK;
     if (!size) return false;
     if (c->stage >= STAGE_ENDING) return true;  /* discard: unread input would cut off the reply */
+    /* A long request takes several turns, so newer ones may have overtaken a failed write. */
+    if (c->held && socket_has_hung_up(c->fd)) return false;
     if (c->timer_armed) c->since = clock_monotonic_ns();
     size_t used = process_messages(s, c, s->buffer, (size_t)size);
     if (used == (size_t)size || c->stage == STAGE_ENDING) return true;

@@ -1,12 +1,12 @@
 /* mailbox.c: see mailbox.h. */
 #ifdef __linux__
-#define _GNU_SOURCE  /* POLLRDHUP */
+#define _GNU_SOURCE  /* syscall */
 #endif
 #include "serve/mailbox.h"
 
 #include "serve/frame.h"
+#include "serve/poller.h"
 
-#include <poll.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -53,10 +53,6 @@ int mailbox_make(vel_mailbox **out) { return -1; }
 static int sleep_while(uint32_t *word, uint32_t value, int64_t ns) { return ENOSYS; }
 void mail_wake(mail_head *m) {}
 
-#endif
-
-#ifndef POLLRDHUP
-#define POLLRDHUP POLLHUP
 #endif
 
 vel_mailbox *mailbox_map(int fd) {
@@ -116,11 +112,6 @@ vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind
     return VEL_OK;
 }
 
-static bool has_ended(int fd) {
-    struct pollfd p = {.fd = fd, .events = POLLRDHUP};
-    return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | POLLRDHUP | POLLERR | POLLNVAL);
-}
-
 mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
     int64_t end = 0;
     for (bool ended = false;;) {
@@ -139,6 +130,6 @@ mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, ve
         int64_t now = clock_monotonic_ns();
         if (!end) end = now + ns;
         else if (now > end) return REPLY_PENDING;
-        ended = has_ended(fd);
+        ended = socket_has_hung_up(fd);
     }
 }

@@ -1,14 +1,20 @@
 /* poller.c: see poller.h. */
+#ifdef __linux__
+#define _GNU_SOURCE  /* POLLRDHUP */
+#endif
 #include "serve/poller.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <unistd.h>
 
 #if defined(__linux__) && !defined(VEL_WITHOUT_EPOLL)
 #define WITH_EPOLL 1
 #include <sys/epoll.h>
-#else
-#include <poll.h>
+#endif
+
+#ifndef POLLRDHUP
+#define POLLRDHUP POLLHUP
 #endif
 
 struct vel_poller {
@@ -186,3 +192,8 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
 }
 
 #endif
+
+bool socket_has_hung_up(int fd) {
+    struct pollfd p = {.fd = fd, .events = POLLRDHUP};
+    return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | POLLRDHUP | POLLERR | POLLNVAL);
+}

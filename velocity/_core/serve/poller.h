@@ -36,4 +36,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]);
 /* Interrupt the current wait, or the next one if no thread is waiting. Any thread may call it. */
 void poller_wake(vel_poller *p);
 
+/* Whether the peer has closed the connection, even if input is unread. Does not wait. */
+bool socket_has_hung_up(int fd);
+
 #endif

@@ -61,7 +61,10 @@ static void handle_job(vel_server *s, vel_job *job) {
 static void *slow_main(void *context) {
     worker_pool *pool = context;
     vel_job *job;
-    while ((job = job_queue_take(&pool->queue, -1, false))) handle_job(pool->server, job);
+    while ((job = job_queue_take(&pool->queue, -1, false))) {
+        if (job->withdrawn) server_done(pool->server, job);
+        else handle_job(pool->server, job);
+    }
     return NULL;
 }
 

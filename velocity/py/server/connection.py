@@ -47,6 +47,14 @@ class ClientConnection(Channel):
             raise EOFError("the server is shutting down")
         return message
 
+    def check_connected(self) -> None:
+        """Raise EOFError if the client has hung up, and so has reported its calls as failed.
+
+        They can wait in a socket for any length of time, such as while this process is paused.
+        """
+        if self.readiness.has_hung_up():
+            raise EOFError("the client has disconnected")
+
     def _receive_some(self, size: int) -> bytes:
         while True:
             try:

@@ -39,7 +39,7 @@ from velocity.py.wire.values import encoded
 
 ENDED = 0  # the request kind that reports a closed connection
 THREADS_MAX = 256  # concurrent calls
-IDLE = 5.0  # seconds without a call before a thread exits; one always remains
+IDLE = 5.0  # seconds without a call before a thread exits; one always remains idle
 REGISTRATION = 1.0  # seconds to wait for a thread to start
 
 
@@ -111,7 +111,7 @@ class Server:
             self._close_listeners()
             raise
         self._start(self._handle_control)
-        self._start(self._handle_calls, None)
+        self._start(self._handle_calls)
         self._registry.append(self)
         stop_at_exit(self)
 
@@ -223,12 +223,18 @@ class Server:
         self._sessions[request.connection] = Session(self._engine), guard
         return WELCOME, about
 
-    def _handle_calls(self, idle: float | None) -> None:
-        """Handle calls until the server stops, or none arrives for `idle` seconds."""
-        while (request := self._core.take(timeout=-1 if idle is None else idle)) is not None:
+    def _next_call(self) -> Request | None:
+        """Return None if the server has stopped, or if this thread is idle and not the only one."""
+        while (request := self._core.take(timeout=IDLE)) is None:
+            if self._core.stopped or not self._core.backlogged:
+                break
+        return request
+
+    def _handle_calls(self) -> None:
+        while (request := self._next_call()) is not None:
             if self._core.backlogged and len(self._threads) < THREADS_MAX:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
-                    self._start(self._handle_calls, IDLE)
+                    self._start(self._handle_calls)
             if request.kind == RESULT:
                 self._queries.log_slow(request.payload, request.seconds)
                 request.finish()

@@ -204,6 +204,8 @@ class ThreadServer:
             guard = self._admit_client(channel, request, payload)
             while True:
                 request, kind, payload = channel.receive()
+                if kind != READ and self._batcher is None:  # which checks once for each batch
+                    channel.check_connected()
                 if kind in (READ, APPLY) and self._peers is None:
                     reply = guard.answer_documents(self._handler, kind, payload)
                     if kind == READ and len(reply[1]) < BUFFER_SIZE:

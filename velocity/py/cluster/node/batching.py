@@ -86,13 +86,8 @@ class RequestBatcher:
         return True
 
     def _check_connected(self, connection: ClientConnection) -> None:
-        """Raise EOFError if the client has hung up, and so has reported its calls as failed.
-
-        They can wait in a socket for any length of time, such as while this process is paused.
-        """
         if not self._burst.checked:
-            if connection.readiness.has_hung_up():
-                raise EOFError("the client has disconnected")
+            connection.check_connected()
             self._burst.checked = True
 
     def _deadline(self, connection: ClientConnection) -> float:
