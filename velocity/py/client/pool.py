@@ -259,6 +259,8 @@ class Pool:
             if hopeless or time.monotonic() + PAUSE >= end:
                 raise failures.error()
             time.sleep(PAUSE)
+            if self.closed and only is None:  # after a probe, a write must report its outcome
+                raise DatabaseClosedError("the database is closed")
 
     def _attempt_each(self, addresses: Sequence[Address], end: float) -> Iterator[Attempt]:
         """Try the addresses in turn. They share the time, since one may never respond."""

@@ -16,7 +16,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import HistoryPin
-from velocity._core.errors import DatabaseClosedError
+from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.client.pool import DedicatedConnection
@@ -92,6 +92,10 @@ class RemoteReader:
                 if self._pin is not None:
                     self._pin.move(self.sequence)
             return bool(events)
+        except VelocityError:
+            if self._stopped:  # by another thread, such as during a reconnect
+                return False
+            raise
         finally:
             if self._lock._is_owned():  # a flag could be left unset by an interrupt
                 self._lock.release()
