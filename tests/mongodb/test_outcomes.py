@@ -13,7 +13,7 @@ import pytest
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
-from support.mongodb_relay import Fault, Relay, nth
+from support.mongodb_relay import Fault, Relay, named, nth
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
 from velocity.py.api import bulk
@@ -106,11 +106,14 @@ def cut_at_each_command(subject, relay, delivery, outage):
     """Return the outcomes that the call reported."""
     before, result, after = subject.expected()
     outcomes, timeout, is_clean = set(), SHORT if outage else TIMEOUT, False
-    for position in count():
+
+    def cut(matching, position):
+        """Return whether the call has reached that command."""
+        nonlocal timeout, is_clean
         while True:
             if not is_clean or subject.name in DEFINITIONS:
                 assert subject.reset() == before
-            fault = Fault(nth(position), delivery, outage)
+            fault = Fault(matching(position), delivery, outage)
             got, state = subject.attempt(relay, fault, timeout), subject.state()
             where = f"{subject.name}, cut at {position}, {fault.command!r:.200}: {got!r}"
             is_clean = isinstance(got, UnavailableError) and got.outcome == "not-applied"
@@ -127,9 +130,11 @@ def cut_at_each_command(subject, relay, delivery, outage):
                 break
             assert timeout < TIMEOUT, where
             timeout *= 2
-        if not fault.command:
-            assert position > 0
-            return outcomes
+        return bool(fault.command)
+
+    assert next(position for position in count() if not cut(nth, position)) > 0
+    cut(named, relay.last_name)  # a retry shifts the positions, so they can miss the last command
+    return outcomes
 
 
 def outcomes_of(names, db, url, fault):

@@ -61,6 +61,7 @@ class Relay(socketserver.ThreadingTCPServer):
         self.url = f"mongodb://127.0.0.1:{self.server_address[1]}/{database}?directConnection=true"
         self.lock, self.links = threading.Lock(), set()
         self.fault, self.outage, self.held = None, "", None
+        self.last_name = ""  # of the latest command
         self._sessions = {}  # those with a transaction
         self._thread = threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True)
         self._thread.start()
@@ -78,7 +79,7 @@ class Relay(socketserver.ThreadingTCPServer):
         with self.lock:
             if command.get("startTransaction"):
                 self._sessions[command["lsid"]["id"]] = command["lsid"]
-            fault = self.fault
+            fault, self.last_name = self.fault, next(iter(command))
             if not fault or fault.command or not fault.matches(command):
                 return False
             link.fault, self.outage, fault.command = fault, fault.outage, command

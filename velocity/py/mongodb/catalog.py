@@ -186,7 +186,8 @@ class Catalog:
         connection, stored_name = self._connection, definition.stored_name
         if not self._is_indexed:
             index = {"name": "name", "key": {"name": 1}, "unique": True, "sparse": True}
-            connection.command({"createIndexes": CATALOG, "indexes": [index]}, ddl.TIMEOUT_MIN)
+            seconds = max(connection.timeout, ddl.TIMEOUT_MIN)
+            connection.command({"createIndexes": CATALOG, "indexes": [index]}, seconds)
             self._is_indexed = True
         entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
         with connection.call(writes=True):
