@@ -165,9 +165,11 @@ def test_the_waiting_writes_of_a_closed_connection_are_discarded(db, server):
     with Caller(*server.addresses, db["users"]) as caller:
         caller.get("u1")
         with long_commit(db):
+            before = requests(server)
             for request, id in enumerate(["begun", "waiting"], 3):
-                call = caller.names.put(id, {})
+                call = caller.names.put(id, {"n": -request})
                 caller.send(request, call.kind, call.payload)
+            eventually(lambda: requests(server) == before + 2)
             caller.socket.close()
             eventually(lambda: not server.clients)
     server.close()  # which waits for its workers

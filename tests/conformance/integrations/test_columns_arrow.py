@@ -109,8 +109,8 @@ def test_invalid_fields_are_rejected(users, fields):
 
 
 def test_stream(users):
-    table = pyarrow.table(users)
-    assert table.equals(users.to_arrow())
+    table, expected = pyarrow.table(users).sort_by("_id"), users.to_arrow().sort_by("_id")
+    assert table.equals(expected)
     reader = pyarrow.RecordBatchReader.from_stream(users)
     assert reader.read_all().num_rows == 2
 

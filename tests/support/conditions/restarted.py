@@ -70,10 +70,12 @@ class Restarted(Condition):
 
     @forwarder
     def call(self, proxy, name, args, kwargs):
-        result = super().call(proxy, name, args, kwargs)
-        if name == "memoize" or is_query_of_transaction(proxy, name):
-            vars(proxy)["_prevents_restart"] = True
-        elif name.endswith("cursor"):
+        try:
+            result = super().call(proxy, name, args, kwargs)
+        finally:  # a query that raises has read, too
+            if name == "memoize" or is_query_of_transaction(proxy, name):
+                vars(proxy)["_prevents_restart"] = True
+        if name.endswith("cursor"):
             vars(result)["_prevents_restart"] = True
         elif isinstance(result, velocity.Queue):
             vars(result)["_reopen"] = methodcaller("queue", *args, **kwargs)
