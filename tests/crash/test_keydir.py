@@ -178,6 +178,17 @@ def test_crash_during_compaction_leaves_a_usable_run_manifest(durable, small_seg
     assert not removed, "the runs were rebuilt from the log"
 
 
+def test_the_staged_run_manifest_of_a_killed_process_is_synced_before_its_rename(durable):
+    closed(durable)
+    (durable.path / "RUNS").rename(durable.path / "RUNS.tmp")
+    points = []
+    engine.file_watch(
+        lambda point, path, to, done, _: done and path.endswith("RUNS.tmp") and points.append(point)
+    )
+    durable.open()
+    assert "sync" in points[: points.index("rename")]
+
+
 @pytest.mark.slow
 def test_replacing_compressed_documents_triggers_an_early_checkpoint(persistent):
     """Recovery would decompress a block for each replaced document.

@@ -208,7 +208,7 @@ static vel_status adopt_keydirs(vel_engine *e) {
 static vel_status load_manifest(vel_engine *e, uint32_t *position, vel_error *error) {
     run_manifest *l = &e->keyspaces.manifest;
     if (run_manifest_load_staged(e->directory, l) && find_position(e, l, position))
-        return e->options.read_only ? VEL_OK : run_manifest_commit(e->directory, error);
+        return e->options.read_only ? VEL_OK : run_manifest_recover(e->directory, error);
     buffer_free(&l->data);
     vel_status status = run_manifest_load(e->directory, l, error);
     return status || find_position(e, l, position) ? status : VEL_NOT_FOUND;

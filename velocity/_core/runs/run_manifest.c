@@ -4,6 +4,8 @@
 #include "log/fileio.h"
 #include "value/value_key.h"
 
+#include <fcntl.h>
+
 #define HEADER_SIZE 64u
 #define CHECKSUM_SIZE 8u
 #define RUN_MANIFEST_SIZE_MAX ((uint64_t)1 << 30)
@@ -98,6 +100,18 @@ vel_status run_manifest_commit(const vel_directory *in, vel_error *error) {
     run_manifest_path(path, sizeof path, in);
     vel_status status = file_commit_staged(in, path, error);
     return status ? status : directory_sync(in, error);
+}
+
+vel_status run_manifest_recover(const vel_directory *in, vel_error *error) {
+    char path[VEL_PATH_MAX], staged[VEL_PATH_MAX];
+    int fd;
+    run_manifest_path(path, sizeof path, in);
+    vel_status status = file_staged_path(staged, path, error);
+    if (!status) status = file_open(in, staged, O_RDWR, &fd, error);
+    if (status) return status;
+    status = file_sync(fd, staged, error);
+    file_close(fd);
+    return status ? status : run_manifest_commit(in, error);
 }
 
 vel_status run_manifest_stage(const vel_directory *in, const run_manifest *l, vel_error *error) {

@@ -78,6 +78,8 @@ uint32_t run_manifest_most_runs(const run_manifest *l);
 vel_status run_manifest_stage(const vel_directory *in, const run_manifest *l, vel_error *error);
 /* Replace the current run manifest with the staged one. */
 vel_status run_manifest_commit(const vel_directory *in, vel_error *error);
+/* Likewise for the staged file of a killed process, which may not have synced it. */
+vel_status run_manifest_recover(const vel_directory *in, vel_error *error);
 /* Like run_manifest_load, for the staged file. Returns false if it is missing or incomplete. */
 bool run_manifest_load_staged(const vel_directory *in, run_manifest *out);
 void run_manifest_remove(const vel_directory *in);
