@@ -8,6 +8,7 @@ collection. Any thread may search, but searches of one collection are serialized
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -118,7 +119,7 @@ class SearchIndex:
                     self._index = self._writer = self._reader = None
                 raise
         try:
-            self._build()
+            self._rebuild()
             return self._find(query, limit)
         except BaseException as error:
             self._index = self._writer = self._reader = None
@@ -127,6 +128,18 @@ class SearchIndex:
             name = self._collection.name
             text = f"cannot rebuild the full-text index of collection {name!r}: {error}"
             raise StorageError(errno.EIO, text) from error
+
+    def _rebuild(self) -> None:
+        """Build the index. On a full disk, it is in memory until the database is reopened."""
+        try:
+            self._build()
+        except (ValueError, OSError) as error:  # tantivy's errors have no errno
+            if self._files is None or os.strerror(errno.ENOSPC) not in str(error):
+                raise
+            files, self._files = self._files, None
+            self._index = self._writer = None
+            files.remove()
+            self._build()
 
     def _find(self, query: Any, limit: int) -> list[tuple[Document, float]]:
         """Return the best hits, skipping documents that were deleted since the last update."""
