@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import velocity
 from support.proxies import Layer
-from support.waiting import DEADLINE, join, run_async
+from support.waiting import DEADLINE, eventually, join, run_async
 from velocity.py.aio.wrappers import AsyncWrapper
 from velocity.py.api.methods import METHODS
 
@@ -28,9 +28,12 @@ class Awaiting(Layer):
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
+        self._calls, self._closed = set(), False
 
     def close(self):
         self.run(self._loop.shutdown_asyncgens)
+        self._closed = True
+        eventually(lambda: not self._calls)  # of other threads, which end with the database
         self._loop.call_soon_threadsafe(self._loop.stop)
         join(self._thread)
         self._loop.close()
@@ -43,10 +46,14 @@ class Awaiting(Layer):
             except BaseException as error:  # KeyboardInterrupt would stop the loop
                 return None, error
 
-        if self._loop.is_closed():
-            result, error = run_async(outcome())
-        else:
-            result, error = asyncio.run_coroutine_threadsafe(outcome(), self._loop).result(DEADLINE)
+        self._calls.add(call := outcome())
+        try:
+            if self._closed:
+                result, error = run_async(call)
+            else:
+                result, error = asyncio.run_coroutine_threadsafe(call, self._loop).result(DEADLINE)
+        finally:
+            self._calls.remove(call)
         if error is not None:
             raise error
         return self.wrap(result)

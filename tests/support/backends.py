@@ -74,7 +74,7 @@ USUAL = {
     "history": "a log that is not compacted between calls",
     "stats": "statistics that count only the test's collections and documents",
     "sole_writer": "a database in which only the test writes",
-    "space": "memory and disk space for large documents and queries",
+    "space": "memory and disk space for large calls, and for indirect writes",
     "synchronous_api": "calls that run at once, in the caller's thread",
 }
 NEEDS = CAPABILITIES | TRAITS | USUAL

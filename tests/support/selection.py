@@ -174,10 +174,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 f"{item.nodeid} needs {unknown}, expected one of {sorted(NEEDS)}"
             )
     kept = select(items, config.option)
-    for item in kept if config.option.backend else ():
-        backend = chosen_backend(item, config.option)
-        if backend.has_engine and "same_process" in backend.lacks:
-            # A connection may be dropped with the error that ended a call.
+    backends = (chosen_backend(item, config.option) for item in kept if config.option.backend)
+    if any(backend.has_engine and "same_process" in backend.lacks for backend in backends):
+        # A connection may be dropped with the error that ended a call, and collected in any test.
+        for item in kept:
             item.add_marker(IGNORE_DROPPED_SOCKETS)
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]

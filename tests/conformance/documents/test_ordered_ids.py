@@ -141,6 +141,7 @@ def test_scan_skips_expired_documents(db):
     assert len(list(users)) == 100
 
 
+@pytest.mark.needs("synchronous_api")
 def test_id_order_is_built_correctly_during_concurrent_writes(db):
     """The scan yields each unchanged id once, and a later scan sees all concurrent writes."""
     users = db.create_collection("users")

@@ -101,7 +101,7 @@ def test_an_old_handle_reaches_no_collection(scratch, name_is_reused):
     assert not name_is_reused or len(db["old"]) == 0
 
 
-@pytest.mark.needs("single_node")
+@pytest.mark.needs("space", "single_node")
 def test_two_collections_swap_names_for_every_handle_of_the_database(durable):
     db, other = durable.open(), durable.open()
     for name in ("live", "staging"):
@@ -252,7 +252,7 @@ def test_full_text_search(db):
     assert len(db.search("people", "fox")) == 2
 
 
-@pytest.mark.needs("backup", "directory")
+@pytest.mark.needs("sole_writer", "backup", "directory")
 def test_an_incremental_backup_has_the_new_name(durable, tmp_path):
     db, files = durable.open(), [tmp_path / "full", tmp_path / "later"]
     db.create_collection("old").put("a", {})

@@ -142,7 +142,7 @@ def test_scan_never_returns_stale_documents_during_concurrent_writes(db):
     run_threads(work, 2)
 
 
-@pytest.mark.needs("large_writes")
+@pytest.mark.needs("space", "large_writes")
 def test_scan_returns_all_large_documents(db):
     files = db.create_collection("files")
     files.put_many((f"f{n:03}", {"data": bytes(200_000)}) for n in range(100))

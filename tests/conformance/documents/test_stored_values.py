@@ -231,7 +231,7 @@ def test_field_name_with_a_surrogate_is_rejected(users):
 LARGEST = (16 << 20) - 7  # one field: its count, number and tag take a byte each, the size four
 
 
-@pytest.mark.needs("full_size", "large_writes")
+@pytest.mark.needs("space", "full_size", "large_writes")
 def test_document_size_limit(durable):
     users = durable.open().create_collection("users")
     payload = bytes(range(256)) * (LARGEST // 256 + 1)

@@ -165,6 +165,7 @@ def test_bulk_write_rejects_items_that_are_not_pairs(verb, pairs, filled):
 
 
 @pytest.mark.slow
+@pytest.mark.needs("space")
 def test_large_batches(durable):
     db = durable.open()
     users = db.create_collection("users")

@@ -11,7 +11,7 @@ import velocity
 from support.waiting import DEADLINE
 from velocity._core.engine import make_documents
 
-pytestmark = pytest.mark.needs("all_permissions")
+pytestmark = pytest.mark.needs("all_permissions", "space")
 
 HOUR = 3600 * 10**9
 NOW = time.time_ns()

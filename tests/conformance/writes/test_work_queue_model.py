@@ -132,6 +132,7 @@ class Run:
 
 
 @pytest.mark.parametrize("seed", [1, 2], indirect=True)
+@pytest.mark.needs("space")
 def test_random_calls_agree_with_the_model(store, seed):
     run = Run(store, seed)
     restart_at = run.random.randrange(STEPS // 4, STEPS)
