@@ -41,8 +41,9 @@ def check_indexes(db: velocity.VelocityDB, wanted: Iterable[tuple[str, str]] = (
         (name, index) for name, index in wanted if name in names and (name, index) not in found
     ]
     assert not missing, f"missing indexes: {missing}"
-    # A database that is read-only after a failure cannot remove what has expired since.
-    tidy = "until reopened" not in db.health().checks["log"]
+    # Expired documents keep their entries until the log accepts their removal.
+    checks = db.health().checks
+    tidy = "until reopened" not in checks["log"] and checks["expiry"] == "ok"
     for name in names:
         _check_collection(db[name], tidy)
 
