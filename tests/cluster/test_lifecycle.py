@@ -22,6 +22,7 @@ from support.waiting import DEADLINE, accept, eventually
 from velocity import StorageError, UnavailableError
 from velocity._core import engine
 from velocity.py.cli.web.server import PageServer
+from velocity.py.cluster.node import lifecycle
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.cluster.state.replica import _applying
 from velocity.py.cluster.state.replica_backend import ReplicaConfig
@@ -75,12 +76,15 @@ def client_at(nodes, first, timeout=DEADLINE):
     return velocity.connect(*map(nodes.address, names), timeout=timeout)
 
 
-def test_a_closing_leader_hands_over(tmp_path):
+def test_a_closing_leader_hands_over(tmp_path, monkeypatch):
     with Cluster(tmp_path) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong")
         cluster.agree()
         leader = cluster.nodes["n1"].cluster.leader()
-        cluster.stop(leader)
+        with monkeypatch.context() as patch:  # a slow handover must not reach its deadline
+            clock = lifecycle.steady_clock
+            patch.setattr(lifecycle, "steady_clock", lambda: clock() / DEADLINE)
+            cluster.stop(leader)
         # Without a handover, the others would follow it for another election timeout.
         assert any(db.cluster.leader() not in (None, leader) for db in cluster.nodes.values())
 

@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 from support.cluster.clusters import free_ports
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, accept
 
 
 @pytest.mark.parametrize("closes_watch", [False, True])
@@ -20,9 +20,8 @@ def test_a_change_stream_stops_reconnecting(closes_watch):
             db = velocity.connect(*server.addresses, timeout=DEADLINE)
             watch = db.create_collection("users").watch()
         with watch, socket.create_server(("127.0.0.1", port)) as listener:
-            listener.settimeout(DEADLINE)
             waiting = threads.submit(watch.next, DEADLINE)
-            with listener.accept()[0]:
+            with accept(listener):
                 if closes_watch:
                     watch.close()
                 db.close()

@@ -91,6 +91,7 @@ void changes_close(vel_changes *r) {
 }
 
 void changes_trim(vel_engine *e) {
+    engine_requires_lock(e);
     if (!atomic_get_relaxed(&e->changes)) ring_close(&e->ring, e);
 }
 
