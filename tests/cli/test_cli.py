@@ -386,6 +386,7 @@ def test_every_command_has_help_and_is_in_the_docs(command, run):
             assert known, option
 
 
+@pytest.mark.slow
 def test_runs_as_a_module(tmp_path):
     def call(*arguments):
         command = [sys.executable, "-m", "velocity", *arguments]
@@ -468,6 +469,7 @@ def test_import_keeps_the_order_of_lines(run, tmp_path):
     assert json.loads(run("get", "c", "k")[1]) == {"v": 3}
 
 
+@pytest.mark.slow
 def test_import_detects_truncated_msgpack(run, tmp_path):
     for n in range(9):
         run("put", "c", f"d{n}", json.dumps({"n": n, "text": "x" * 30}))

@@ -115,6 +115,7 @@ def test_watch_on_the_directory_of_a_node_agrees_with_the_node(run):
 @pytest.mark.parametrize(
     "line", ["serve --listen 127.0.0.1:0", pytest.param(f"{NODE} {TLS}", marks=pytest.mark.slow)]
 )
+@pytest.mark.slow
 def test_the_grants_of_the_server_apply(line, run, monkeypatch):
     Path("access.toml").write_text(GRANTS)
     with serving(f"{line} --config access.toml"):

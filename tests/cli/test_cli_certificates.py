@@ -81,6 +81,7 @@ def test_certificates_pass_strict_verification_and_need_no_program(tmp_path, mon
 
 
 @pytest.mark.parametrize("tool", TOOLS)
+@pytest.mark.slow
 def test_renewal_keeps_the_key_and_the_hosts(tool, tmp_path):
     tls = Authority(tmp_path, "n2").sign("n1", days=-1, dns_names=["db1.example", "$HOME#'x"])
     before, end = contents(tmp_path), certificate_end(tls.cert)
@@ -95,6 +96,7 @@ def test_renewal_keeps_the_key_and_the_hosts(tool, tmp_path):
     assert strictly_verified(tmp_path, "n1")["subjectAltName"] == (("IP Address", HOST),)
 
 
+@pytest.mark.slow
 def test_a_renewed_ca_and_its_predecessor_accept_the_same_certificates(each_tool, tmp_path):
     made, other = tmp_path / "made", Authority(tmp_path / "other").directory / "ca.pem"
     ca = Authority(made, "n1").tls("n1").ca
@@ -106,6 +108,7 @@ def test_a_renewed_ca_and_its_predecessor_accept_the_same_certificates(each_tool
     assert strictly_verified(made, "n1") and strictly_verified(made, "n2", previous)
 
 
+@pytest.mark.slow
 def test_a_failed_renewal_changes_nothing(each_tool, tmp_path, capsys):
     Authority(tmp_path, "n1", "n2")
     shutil.copy(tmp_path / "n1.key", tmp_path / "n2.key")
@@ -155,6 +158,7 @@ def profile(path):
 
 
 @pytest.mark.parametrize(("first", "second"), [TOOLS, TOOLS[::-1]])
+@pytest.mark.slow
 def test_both_tools_make_equivalent_certificates_and_share_a_ca(first, second, tmp_path):
     made = tmp_path / "-a $directory"
     with signing_with(first):

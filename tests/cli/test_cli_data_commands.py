@@ -54,6 +54,7 @@ def parsed(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
+@pytest.mark.slow
 def test_indexes(run):
     assert run("index", "create", "users", "age,-name") == "age_1_name_-1\n"
     assert run("index", "create", "users", '{"age": 1, "name": -1}') == "age_1_name_-1\n"
@@ -79,6 +80,7 @@ def test_rename(run):
     assert "'users' does not exist" in run("rename", "users", "others", code=1)
 
 
+@pytest.mark.slow
 def test_update(run):
     def fields(id):
         return json.loads(run("get", "users", id))
@@ -165,6 +167,7 @@ def test_watch_resumes_after_each_line(run):
 
 
 @pytest.mark.parametrize("end", ["SIGINT", "closed pipe"])
+@pytest.mark.slow
 def test_watch_prints_each_change_at_once_and_ends_quietly(place, run, end):
     command = [sys.executable, "-m", "velocity", "watch", *place, "users"]
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}

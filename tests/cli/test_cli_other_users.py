@@ -43,6 +43,7 @@ def call(directory, user, *arguments):
 
 
 @pytest.mark.parametrize("name", ROOT_COMMANDS)
+@pytest.mark.slow
 def test_owning_user_can_write_after_root(name, directory):
     call(directory, SERVICE, "put", "users", "a", "{}")
     call(directory, 0, *ROOT_COMMANDS[name])

@@ -158,6 +158,7 @@ def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):
     ]
 
 
+@pytest.mark.slow
 def test_colour_on_a_terminal_never_comes_from_a_document(data):
     fields = {"n": 7, "text": "[red]a\x1b[41m\x9b41m\u202e"}
     assert main(["put", "users", "x", json.dumps(fields)]) == 0

@@ -40,6 +40,7 @@ def test_no_file_is_written(name, directory, tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.other_user
+@pytest.mark.slow
 def test_unreadable_directory_reports_permission_denied(directory, capsys):
     directory.chmod(0)
 

@@ -93,6 +93,7 @@ def test_split_rejects_malformed_lines(line):
         max_leaves=6,
     )
 )
+@pytest.mark.slow
 def test_json_keeps_its_meaning_inside_relaxed_json_on_several_lines(value):
     text = json.dumps(value, indent=1)
     first, second = statements(f"put {{key: {text},}}\ncount".split("\n"))
@@ -126,6 +127,7 @@ def test_help_of_an_action(piped):
     assert piped("help index create")[1].startswith("usage: velocity index create")
 
 
+@pytest.mark.slow
 def test_sigterm_ends_the_shell_and_not_only_its_command(data):
     command = [sys.executable, "-m", "velocity", "shell", data]
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)

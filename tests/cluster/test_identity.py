@@ -119,6 +119,7 @@ def servers(tmp_path):
 @pytest.mark.parametrize(
     "style", ["join", *(pytest.param(each, marks=pytest.mark.slow) for each in ("peer", "first"))]
 )
+@pytest.mark.slow
 def test_wiped_node_rejoins_with_its_old_command_line(servers, style):
     servers.create(style)
     servers.wipe("n1")
@@ -206,6 +207,7 @@ def test_recovered_node_ignores_its_former_peers(servers):
     servers.await_voters()
 
 
+@pytest.mark.slow
 def test_init_rejects_the_directory_of_a_node(servers):
     arguments = "cluster", "init", "-d", "n1", "--node-id", "n1"
     assert servers.run(*arguments).returncode == 0
@@ -213,6 +215,7 @@ def test_init_rejects_the_directory_of_a_node(servers):
     assert again.returncode == 2 and b"already the data directory" in again.stderr
 
 
+@pytest.mark.slow
 def test_running_member_keeps_its_name_and_a_removed_one_frees_it(tmp_path):
     with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
         one = cluster.nodes["n1"]

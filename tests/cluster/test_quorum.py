@@ -18,6 +18,7 @@ from velocity.py.cluster.raft.timing import Timing
 from velocity.py.runtime.runner import Runner
 
 
+@pytest.mark.slow
 def test_quorum_reads_continue_without_a_leader(tmp_path, monkeypatch, capsys):
     with Cluster(tmp_path, timeout=1.5) as cluster:
         one = next(iter(cluster.nodes.values()))

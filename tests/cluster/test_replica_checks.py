@@ -27,6 +27,7 @@ def corrupt(db):
 
 
 @pytest.mark.parametrize("leads", [False, True])
+@pytest.mark.slow
 def test_a_corrupt_node_stops_until_it_is_rebuilt(tmp_path, caplog, leads):
     with Cluster(tmp_path, timeout=60) as cluster:
         one = cluster.nodes["n1"]

@@ -66,6 +66,7 @@ def test_concurrent_tasks_each_get_their_own_reply(tmp_path, client):
     run_async(main())
 
 
+@pytest.mark.slow
 def test_calls_time_out_without_a_majority_and_do_not_block_the_loop(tmp_path):
     with Cluster(tmp_path, 2, storage_mode="memory-first", timeout=60) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong")

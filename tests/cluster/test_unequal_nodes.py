@@ -130,6 +130,7 @@ def test_replicas_stay_equal_in_a_long_run(tmp_path, seed):
 @pytest.mark.parametrize(
     "odd", ["n1", *(pytest.param(name, marks=pytest.mark.slow) for name in NAMES[1:])]
 )
+@pytest.mark.slow
 def test_a_node_with_a_non_deterministic_operation_is_stopped(tmp_path, odd):
     with UnequalNodes(tmp_path, odd) as nodes:
         begin(nodes)

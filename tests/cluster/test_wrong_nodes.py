@@ -67,6 +67,7 @@ def test_join_address_of_another_cluster_is_rejected(tmp_path):
             pass
 
 
+@pytest.mark.slow
 def test_node_that_lost_its_directory_cannot_rejoin_without_a_majority(tmp_path):
     with Cluster(tmp_path, 2) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong").put("a", {})

@@ -189,6 +189,7 @@ def unreadable_runs():
         caller = None
 
 
+@pytest.mark.slow
 def test_rebuilds_that_do_not_help_end_with_the_error(filled):
     """A call is retried after a rebuild, so a disk that fails every run must not cause more."""
     with filled.open(cache_size=CACHE) as db:

@@ -95,6 +95,7 @@ def test_large_tree_runs_are_merged_lazily(persistent):
 
 
 @pytest.mark.parametrize("seed", range(4), indirect=True)
+@pytest.mark.slow
 def test_merge_that_copies_leaves_preserves_keys_and_counts(persistent, seed):
     """Keys arrive in long sequences. Some are deleted, and some fall between existing keys."""
     chance, expected = random.Random(seed), {}

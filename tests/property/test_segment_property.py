@@ -82,6 +82,7 @@ def damaged(data, changes):
 
 
 @given(headers, frames, st.integers(0, 100))
+@pytest.mark.slow
 def test_frames_round_trip(header, frames, spare):
     data = build_segment(header, frames)
     data += bytes(spare)
@@ -97,6 +98,7 @@ def test_frames_round_trip(header, frames, spare):
 
 
 @given(headers, frames, damage)
+@pytest.mark.slow
 def test_corrupt_segment_yields_a_prefix_or_is_rejected(header, frames, changes):
     data = build_segment(header, frames)
     original = read_segment(data)[1]
@@ -207,6 +209,7 @@ def manifests(draw):
 
 
 @given(manifests(), damage)
+@pytest.mark.slow
 def test_manifests_round_trip_and_corruption_is_rejected(manifest, changes):
     data = manifest_encode(manifest)
     assert manifest_decode(data) == manifest
@@ -220,6 +223,7 @@ def test_manifests_round_trip_and_corruption_is_rejected(manifest, changes):
 
 
 @given(manifests(), damage)
+@pytest.mark.slow
 def test_corrupt_manifest_with_a_valid_checksum_is_safe(manifest, changes):
     payload = damaged(manifest_encode(manifest)[64:], changes)
     checksum = xxhash.xxh3_64_intdigest(payload, len(payload))

@@ -58,6 +58,7 @@ def test_connect_and_data_dir_are_mutually_exclusive(run, tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_missing_socket_is_reported(tmp_path, capsys):
     assert main(["stats", "--connect", f"unix:{tmp_path}/none"]) == 2
     assert "socket file not found" in capsys.readouterr().err

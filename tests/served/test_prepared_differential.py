@@ -158,6 +158,7 @@ class Comparison:
     [("mailbox", 1), ("socket", 2)]
     + [pytest.param("socket", seed, marks=pytest.mark.slow) for seed in (3, 4)],
 )
+@pytest.mark.slow
 def test_results_equal_those_without_an_index(tmp_path, transport, seed):
     rng = random.Random(seed)
     address = f"unix:{tmp_path}/s" if transport == "mailbox" else "127.0.0.1:0"

@@ -101,6 +101,7 @@ def test_socket_is_in_the_data_directory_by_default(tmp_path):
         assert terminate(process)[0] == 0
 
 
+@pytest.mark.slow
 def test_flags_override_the_config_file(tmp_path):
     (tmp_path / "node.toml").write_text(
         'data_dir = "one"\nstorage_mode = "hybrid"\nsync_writes = true\n'
@@ -114,6 +115,7 @@ def test_flags_override_the_config_file(tmp_path):
     assert not (tmp_path / "one").exists()
 
 
+@pytest.mark.slow
 def test_data_dir_variable_applies_with_a_config_file(tmp_path):
     (tmp_path / "node.toml").write_text("slow_query = 0.5\n")
     with serving(
@@ -158,6 +160,7 @@ def test_memory_only(tmp_path):
     }.items(),
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
 )
+@pytest.mark.slow
 def test_invalid_input_prints_one_error_line(arguments, text, tmp_path):
     with serving(*arguments, cwd=tmp_path) as (process, words):
         assert words == []

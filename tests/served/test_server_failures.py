@@ -117,6 +117,7 @@ def test_client_that_does_not_read_does_not_block_shutdown(db, tcp, monkeypatch)
     server.close()
 
 
+@pytest.mark.slow
 def test_slow_call_does_not_block_shutdown(db, tmp_path, monkeypatch):
     monkeypatch.setattr(threads, "GRACE", 0.1)
     begun, ended = threading.Event(), threading.Event()

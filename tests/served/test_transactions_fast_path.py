@@ -68,6 +68,7 @@ def serve():
 @pytest.mark.parametrize(
     ("seed", "steps"), [(0, 600), pytest.param(1, 1200, marks=pytest.mark.slow)]
 )
+@pytest.mark.slow
 def test_results_and_errors_are_those_of_python(serve, in_python, monkeypatch, seed, steps):
     (newer, one), (older, another) = serve(), serve(in_core=False)
     for module in (embedded, remote):

@@ -94,6 +94,7 @@ COPIES = [
 
 
 @given(objects(Process), st.lists(objects(Attribute), max_size=2), st.sampled_from(COPIES))
+@pytest.mark.slow
 def test_lazy_process_behaves_like_plain_process(process, attributes, copied):
     document = document_of(process)
     check_behaves_like_plain(lambda: stored_process(document, attributes), copied)

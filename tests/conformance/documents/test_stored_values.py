@@ -138,6 +138,7 @@ def made_documents():
     return made
 
 
+@pytest.mark.slow
 def test_arbitrary_documents_round_trip_in_one_collection(durable):
     """A collection has one name dictionary, which survives a reopen."""
     expected = made_documents()

@@ -169,6 +169,7 @@ def test_creating_a_partial_index_is_idempotent(users):
         users.create_index("a", where={"s": {"$in": ["x"]}})
 
 
+@pytest.mark.slow
 def test_partial_index_can_be_dropped_during_queries(db, users):
     """The index filter must stay alive until its last reader has finished."""
     users.put_many((f"u{n}", {"s": "ab"[n % 2], "n": n}) for n in range(2000))

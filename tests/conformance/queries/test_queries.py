@@ -291,6 +291,7 @@ def test_invalid_find_arguments_are_rejected(jobs, arguments, named):
 
 
 @pytest.mark.needs("atomic")
+@pytest.mark.slow
 def test_catastrophic_regex_is_aborted(scratch):
     jobs = scratch.open().create_collection("jobs")
     jobs.create_index("n")

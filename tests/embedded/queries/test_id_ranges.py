@@ -41,6 +41,7 @@ def test_a_short_range_and_a_frequent_value_are_only_scanned(items):
     assert items.explain({"_id": {"$lt": IDS[300]}, "half": 1})["documents_examined"] == 300
 
 
+@pytest.mark.slow
 def test_results_do_not_depend_on_where_the_scan_ends(items):
     """The scan ends on a match, and next to one, for some of the values."""
     low, high, skipped = IDS[5], IDS[-5], IDS[600]

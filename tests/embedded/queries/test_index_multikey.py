@@ -80,6 +80,7 @@ def test_removing_the_last_list_clears_multikey(how, jobs):
     assert has_lists(jobs)
 
 
+@pytest.mark.slow
 def test_queries_stay_correct_as_lists_are_added_and_removed(store):
     db = store.open()
     jobs = db.create_collection("jobs")

@@ -21,6 +21,7 @@ def cold(directory, **more):
 
 
 @pytest.mark.parametrize("noise", [False, True], ids=["compressible", "incompressible"])
+@pytest.mark.slow
 def test_documents_of_all_sizes_are_found_after_compaction(persistent, noise, tmp_path):
     chance = random.Random(1)
     persistent.open().close()

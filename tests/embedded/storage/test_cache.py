@@ -27,6 +27,7 @@ def fill(users):
         users.insert_many((f"u{n:06}", fields(n)) for n in range(start, start + 1000))
 
 
+@pytest.mark.slow
 def test_data_far_larger_than_the_cache(bounded):
     db = bounded.open(cache_size=1)
     users = db.create_collection("users")

@@ -52,6 +52,7 @@ def test_id_tree_is_rebuilt_after_a_failed_sync(durable):
     durable.close()
 
 
+@pytest.mark.slow
 def test_scans_work_at_the_memory_limit(tmp_path):
     """The tree does not fit, or takes the remaining memory. A rejected write leaves no id."""
     store = Store("memory-only", tmp_path / "data")

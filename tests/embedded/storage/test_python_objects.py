@@ -13,6 +13,7 @@ COUNT = 200_000
 
 
 @pytest.mark.needs("large_writes", "no_outbox")
+@pytest.mark.slow
 def test_stored_documents_allocate_no_python_objects(store):
     db = store.open()
     users = db.create_collection("users")
