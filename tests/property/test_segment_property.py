@@ -6,6 +6,7 @@ The sanitizer builds also run this file, and detect reads outside the input.
 
 import struct
 
+import pytest
 import xxhash
 from hypothesis import example, given
 from hypothesis import strategies as st
