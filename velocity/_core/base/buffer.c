@@ -18,11 +18,11 @@ typedef struct { uint8_t *data; size_t capacity; bool unused; } array;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static array pool[POOL_COUNT];
 static size_t pool_count, pool_bytes;
-static bool pool_enabled;
+static bool pool_enabled;  /* atomic */
 
 void buffers_enable_pool(void) {
 #ifndef __SANITIZE_ADDRESS__  /* pooling would hide use-after-free errors from ASan */
-    pool_enabled = true;
+    atomic_set_relaxed(&pool_enabled, true);
 #endif
 }
 
@@ -56,7 +56,8 @@ static array array_take(size_t capacity) {
 }
 
 void buffer_free_array(uint8_t *data, size_t capacity) {
-    bool keep = pool_enabled && capacity >= BUFFER_LARGE && capacity <= POOL_BYTES_MAX;
+    bool keep =
+        capacity >= BUFFER_LARGE && capacity <= POOL_BYTES_MAX && atomic_get_relaxed(&pool_enabled);
     if (!keep || pthread_mutex_trylock(&lock)) {
         free(data);
         return;
