@@ -73,14 +73,17 @@ class Follower:
 
     def __init__(self, path, **settings):
         self.path, self.replies = path, []
-        self.replica = Replica(
-            str(path), settings, MEMBERS, 1, lambda _, replies: self.replies.extend(replies)
-        )
-        self.pin = engine.HistoryPin(str(path))  # a drop starts a compaction
+        # A drop starts a compaction, so history is pinned for as long as the replica is open.
+        # The first pin has no effect on a new replica, whose directory does not exist yet.
+        with closing(engine.HistoryPin(str(path))):
+            self.replica = Replica(
+                str(path), settings, MEMBERS, 1, lambda _, replies: self.replies.extend(replies)
+            )
+            self.pin = engine.HistoryPin(str(path))
 
     def close(self):
-        self.pin.close()
         self.replica.close()
+        self.pin.close()
 
     def apply(self, log, version=1):
         """Apply the entries that are missing, and return the checksum after each."""
@@ -351,7 +354,7 @@ def test_invalid_calls_in_the_log_are_rejected_without_default(tmp_path, version
         call("_apply", [["check", ["jobs", 3], "a", None, None, 2**70]], on=None),
     ]
     converted = []
-    with closing(Follower(tmp_path, default=converted.append)) as follower:
+    with closing(Follower(tmp_path / "replica", default=converted.append)) as follower:
         put = call("put", "a", {"x": 1.5})
         follower.apply([SETUP, (1, [put, *invalid, put])], version)
         assert [type(each) for each in follower.replies[4:-1]] == [Failure] * len(invalid)
@@ -368,7 +371,7 @@ def test_write_in_parts_is_applied_after_a_full_disk(tmp_path):
         (1, [call("_part", "part/1", data[:10], on=None)]),
         (2, [call("_effects", 0, [], ["part/1"], data[10:], on=None)]),
     ]
-    with closing(Follower(tmp_path)) as follower:
+    with closing(Follower(tmp_path / "replica")) as follower:
         follower.apply(log[:2], 2)
         with fault("allocate", errno.ENOSPC), pytest.raises(velocity.StorageError):
             follower.apply(log, 2)

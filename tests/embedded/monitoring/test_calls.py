@@ -81,8 +81,9 @@ def test_syncs_are_timed(tmp_path):
     assert sum(calls["put"]["times"]) == calls["put"]["count"] == 5
 
 
-def test_client_calls_are_counted_on_the_server(tmp_path):
-    with velocity.open(tmp_path / "data") as db, velocity.serve(db, "127.0.0.1:0") as server:
+def test_client_calls_are_counted_on_the_server():
+    """The database has no directory, because a background sync would change the counts."""
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
         db.create_collection("users")
         with velocity.connect(*server.addresses) as remote:
             assert remote.calls()["get"]["count"] == 0
