@@ -19,7 +19,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from datetime import datetime, timezone
 
 # Seconds. It catches hangs, and is far above what a loaded machine or a sanitizer needs.
-DEADLINE = 180
+DEADLINE = 900 if os.environ.get("VELOCITY_SANITIZE") == "thread" else 180
 
 
 def attempts(failure: Callable[[], str] = lambda: "no attempt succeeded") -> Iterator[None]:
