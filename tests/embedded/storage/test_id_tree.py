@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import errno
 import threading
+from contextlib import suppress
 
 import pytest
 
 from support.faults import fault
 from support.store import Store, contents
-from support.waiting import join
+from support.waiting import eventually, join
 from velocity import MemoryLimitError, StorageError
 from velocity._core import engine
 
@@ -76,6 +77,41 @@ def test_scans_work_at_the_memory_limit(tmp_path):
     assert ids_of(users) == kept
     users.clear()
     assert ids_of(users) == []
+    store.finish()
+
+
+def overflowing(store, **settings):
+    """Return a database whose id tree does not fit in max_memory, and its collection."""
+    db = store.open(max_memory=4 << 20, **settings)
+    users = db.create_collection("users")
+    with suppress(MemoryLimitError):
+        for n in range(40_000):
+            users.put(f"u{n:07}".ljust(100, "x"), {})
+    return db, users
+
+
+@pytest.mark.parametrize("mode", ["memory-only", "memory-first"])
+def test_scan_at_the_memory_limit_sees_new_ids(mode, tmp_path):
+    store = Store(mode, tmp_path / "data")
+    _, users = overflowing(store)
+    scan = iter(users)
+    first = next(scan)
+    users.delete_many([doc.id for doc in users.scan(reverse=True, limit=2000)])
+    users.put(first[:-1] + "y", {})
+    assert [first, *scan] == sorted(doc.id for doc in users.find())
+    store.finish()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode, evict", [("memory-only", True), ("memory-first", False)])
+def test_tree_beyond_the_memory_limit_is_freed_when_idle(mode, evict, tmp_path):
+    store = Store(mode, tmp_path / "data")
+    db, users = overflowing(store, evict=evict)
+    scan = iter(users)
+    first = next(scan)
+    assert db.stats().extra["index_memory"] > 1 << 20
+    eventually(lambda: db.stats().extra["index_memory"] == 0)
+    assert [first, *scan] == sorted(doc.id for doc in users.find())
     store.finish()
 
 

@@ -103,6 +103,7 @@ struct vel_engine {
     uint64_t index_seq;       /* atomic: engine_bump_index_seq */
     vel_expiry expiry;
     uint64_t expiry_charged;  /* bytes of the expiry heap charged to the slab's budget */
+    vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */
     uint64_t column_memory;   /* bytes of cached columns; read relaxed */
     uint64_t idle_memory;     /* unused slab bytes after the last defragmentation */
     vel_cache cache;

@@ -57,6 +57,7 @@ struct vel_slab {
 vel_status slab_open(vel_slab *s, uint64_t budget);
 /* Unmap everything, including blocks in use. Accepts a zeroed slab that was never opened. */
 void slab_close(vel_slab *s);
+VEL_INLINE bool slab_is_open(const vel_slab *s) { return s->p != NULL; }
 
 /* Allocate `size` bytes (1 .. 4 GiB - 1). Returns VEL_OK with *out; VEL_E_MEMORY_LIMIT if the
  * budget would be exceeded; or VEL_E_NOMEM. Cost: constant; a new region costs a system call.

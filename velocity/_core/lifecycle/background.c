@@ -8,6 +8,7 @@
 #include "ddl/catalog_change.h"
 #include "keydir/evict.h"
 #include "query/column_cache.h"
+#include "write/ids.h"
 #include "write/reap.h"
 
 /* The longest wait for an expiry, in ns, because the wall clock may be adjusted. */
@@ -28,7 +29,7 @@ static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
     pthread_mutex_lock(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
-    bool trims = e->slab.trims;
+    bool trims = e->slab.trims || slab_is_open(&e->overflow);
     /* Without a log, a write wakes the flusher only to trim memory, and not if a trim is
      * pending. */
     e->flusher_idle = !dirty && (e->directory || !trims);
@@ -75,6 +76,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     evict_if_needed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
+    ids_trim(e);
     bool worthwhile = e->directory && compaction_is_worthwhile(e);
     bool compresses = e->directory && !worthwhile && compaction_should_compress(e);
     pthread_mutex_unlock(&e->commit_lock);

@@ -84,7 +84,8 @@ static vel_status check_collection(vel_engine *e, vel_collection *c, uint64_t *s
     if (!status) status = column_cache_check(e, c, why);
     if (!status) status = index_check(e, c, why);
     /* This must come last, because the checks fault in the trees' unloaded ranges. */
-    t->block_bytes += c->table.memory + c->ids.memory + index_memory(c);
+    t->block_bytes += c->table.memory + index_memory(c);
+    if (c->ids.slab == &e->slab) t->block_bytes += c->ids.memory;
     return status;
 }
 

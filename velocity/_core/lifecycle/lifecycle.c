@@ -140,6 +140,7 @@ static void release(vel_engine *e) {
     free(e->index_batch);
     e->index_batch = NULL;
     slab_close(&e->slab);
+    slab_close(&e->overflow);
     log_close(&e->log);
     if (e->lock_fd >= 0) {
         lock_release(e->directory, e->lock_fd);

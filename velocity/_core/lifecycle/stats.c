@@ -46,8 +46,8 @@ void engine_stats(vel_engine *e, vel_stats *out) {
                         (e->collection_count - e->alive_count) * sizeof(vel_collection) +
                         e->limbo.capacity * sizeof *e->limbo.items +
                         e->keyspaces.write_buffer.bytes;
-    /* Hash tables and trees are also allocated in the slab. */
-    out->record_memory = e->slab.used - out->table_memory - out->index_memory -
+    /* Hash tables and trees are also allocated in the slabs. */
+    out->record_memory = e->slab.used + e->overflow.used - out->table_memory - out->index_memory -
                          keyspaces_memtable_memory(&e->keyspaces);
     out->index_memory += e->expiry.capacity * sizeof *e->expiry.entries;
     out->cache_memory = cache_memory(&e->cache);

@@ -70,22 +70,15 @@ static vel_status engine_visit(vel_engine *e, vel_collection *c, record_visit vi
 }
 
 typedef struct {
-    const vel_range *range;
     vel_buffer *arena;
     vel_id *ids;
     size_t count, capacity;
 } id_list;
 
-static bool in_range(const vel_range *r, const uint8_t *id, size_t size) {
-    return bytes_order(id, size, r->from, r->from_size) >= 0 &&
-           (!r->to || bytes_order(id, size, r->to, r->to_size) < 0);
-}
-
 static vel_status collect_id(void *context, vel_engine *e, const uint8_t *record) {
     id_list *list = context;
     const uint8_t *id = record_id(record);
     uint16_t size = record_id_size(record);
-    if (!in_range(list->range, id, size)) return VEL_OK;
     if (array_reserve(list->ids, list->count, list->capacity, 1, 1024)) return VEL_E_NOMEM;
     vel_status status = buffer_reserve(list->arena, size);
     if (status) return status;
@@ -126,9 +119,9 @@ static vel_status sort_ids(id_list *list) {
     return VEL_OK;
 }
 
-vel_status engine_ids(vel_engine *e, vel_collection *c, const vel_range *range, vel_id **ids,
-                      size_t *count, vel_buffer *arena, vel_error *error) {
-    id_list list = {range, arena, NULL, 0, 0};
+vel_status engine_ids(vel_engine *e, vel_collection *c, vel_id **ids, size_t *count,
+                      vel_buffer *arena, vel_error *error) {
+    id_list list = {arena, NULL, 0, 0};
     vel_status status = engine_visit(e, c, collect_id, &list, error);
     if (!status) status = sort_ids(&list);
     if (status) { free(list.ids); list.ids = NULL; list.count = 0; }

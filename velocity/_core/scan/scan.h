@@ -26,9 +26,9 @@ typedef struct {
 } vel_range;
 typedef struct { uint64_t at; uint32_t size; } vel_id;
 
-/* List the ids of the live documents in a range, sorted bytewise, without using the ordered ids.
+/* List the ids of the live documents, sorted bytewise, without using the ordered ids.
  * The entries of *ids are offsets into *arena; the caller frees *ids. Call without the GIL. */
-vel_status engine_ids(vel_engine *e, vel_collection *c, const vel_range *range, vel_id **ids,
-                      size_t *count, vel_buffer *arena, vel_error *error);
+vel_status engine_ids(vel_engine *e, vel_collection *c, vel_id **ids, size_t *count,
+                      vel_buffer *arena, vel_error *error);
 
 #endif

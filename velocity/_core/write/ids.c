@@ -2,6 +2,7 @@
 #include "write/ids.h"
 
 #include "db/block.h"
+#include "db/wake.h"
 #include "db/work.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
@@ -9,6 +10,7 @@
 
 #define BUILD_SLICE 64                     /* ids inserted per lock hold: tens of microseconds */
 #define BUILD_PINNED ((size_t)512 << 10)   /* documents read per epoch pin: about 100 ms */
+#define OVERFLOW_IDLE ((int64_t)5000000000)  /* ns */
 
 /* Makes a scan that has read ahead read the ids again. */
 static void count_added(vel_collection *c) {
@@ -20,6 +22,21 @@ void ids_close(vel_collection *c) {
     btree_close(&c->ids);
     c->ids.write_buffer = NULL;
     c->ids_complete = false;
+}
+
+static bool overflows(const vel_engine *e, const vel_collection *c) {
+    return c->ids.slab == &e->overflow;
+}
+
+void ids_trim(vel_engine *e) {
+    engine_requires_lock(e);
+    if (!slab_is_open(&e->overflow)) return;
+    int64_t before = clock_monotonic_ns() - OVERFLOW_IDLE;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        vel_collection *c = e->alive[i];
+        if (overflows(e, c) && c->ids_complete && c->ids_read_at < before) ids_close(c);
+    }
+    if (!e->overflow.used) slab_close(&e->overflow);
 }
 
 vel_status ids_open(vel_engine *e, vel_collection *c) {
@@ -193,11 +210,12 @@ static vel_status fill(builder *b, vel_error *error) {
 }
 
 /* Requires ids_lock. */
-static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
+static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_error *error) {
     builder b = {.e = e, .c = c};
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = engine_readable(e, c);
-    if (!status) status = btree_open(&c->ids, &e->slab);
+    if (!status && !slab_is_open(slab)) status = slab_open(slab, 0);
+    if (!status) status = btree_open(&c->ids, slab);
     if (!status) keyspaces_add(e, &c->ids);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = fill(&b, error);
@@ -205,6 +223,7 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_error *error) {
     if (!status && !ids_has_tree(c)) status = VEL_END;
     if (!status) c->ids_complete = true;
     else if (ids_has_tree(c)) ids_close(c);
+    c->ids_read_at = clock_monotonic_ns();
     evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&b.strings);
@@ -220,7 +239,11 @@ static vel_status ensure_built(vel_engine *e, vel_collection *c, vel_error *erro
         pthread_mutex_lock(&e->commit_lock);
         bool done = c->ids_complete;
         pthread_mutex_unlock(&e->commit_lock);
-        status = done ? VEL_OK : build(e, c, error);
+        status = done ? VEL_OK : build(e, c, &e->slab, error);
+        if (status == VEL_E_MEMORY_LIMIT) {
+            status = build(e, c, &e->overflow, error);
+            background_wake_flusher(e);  /* for ids_trim */
+        }
     }
     pthread_mutex_unlock(&c->ids_lock);
     return status;
@@ -266,6 +289,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
             status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
         if (!status && !attached) evict_if_needed(e);
+        if (vel_unlikely(overflows(e, c))) c->ids_read_at = clock_monotonic_ns();
         btree_cursor at;
         /* Also ends with VEL_BUSY if the tree was discarded because a run is corrupt. */
         while (!status &&

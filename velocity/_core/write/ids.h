@@ -8,6 +8,10 @@
  * writes. This is the case without a directory, with max_memory, after corruption of the runs, and
  * after a failed sync has rolled back writes.
  *
+ * A read must work at max_memory, and must not take the memory that draining a queue needs. A tree
+ * that does not fit is therefore built in the engine's overflow slab, which has no budget, and is
+ * discarded a few seconds after its last scan.
+ *
  * Threads: commit_lock guards the tree; readers hold it for one slice of ids. A builder holds the
  * collection's ids_lock, which precedes commit_lock in the lock order, and takes commit_lock for a
  * few ids at a time.
@@ -21,7 +25,7 @@
 /* Copy the first `limit` ids of a range (the last, if `reverse`) into `ids` and the arena, which is
  * cleared first. Includes the ids of expired documents. attached: the caller holds the GIL, and
  * gets VEL_BUSY if the call would block or build the tree: retry without the GIL. Returns VEL_OK;
- * VEL_NOT_FOUND (dropped); VEL_E_MEMORY_LIMIT if the tree does not fit; other read errors. */
+ * VEL_NOT_FOUND (dropped); or a read error. */
 vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, bool reverse,
                      size_t limit, bool attached, vel_id *ids, size_t *count, vel_buffer *arena,
                      vel_error *error);
@@ -38,6 +42,8 @@ void ids_release_all(const vel_write *writes, const write_plan *plans, size_t co
 void ids_change(vel_collection *c, const vel_write *w, bool deletes);
 /* Discard the tree, because its contents can no longer be trusted. */
 void ids_close(vel_collection *c);
+/* Discard the idle trees of the overflow slab, and close it if none remains. */
+void ids_trim(vel_engine *e);
 
 VEL_INLINE bool ids_has_tree(const vel_collection *c) { return c->ids.root != 0; }
 /* Whether there is no tree yet, but all ids are recorded in the write buffer and the runs. */

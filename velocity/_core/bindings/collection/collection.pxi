@@ -458,21 +458,19 @@ cdef class CollectionBase:
             return self._count_filter({})
         return collection_count(self.c)
 
-    def _ids(self, bytes low=b"", bytes high=None):
-        """Return the ids of all live documents in a range, sorting them without the id tree."""
-        cdef vel_range r
+    def _ids(self):
+        """Return the ids of all live documents, sorting them without the id tree."""
         cdef vel_buffer arena
         cdef vel_id *found = NULL
         cdef vel_error error
         cdef vel_status status
         cdef size_t count = 0
         self._check()
-        range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))
         with nogil:
             status = engine_enter(self.e)
             if not status:
-                status = engine_ids(self.e, self.c, &r, &found, &count, &arena, &error)
+                status = engine_ids(self.e, self.c, &found, &count, &arena, &error)
                 engine_leave(self.e)
         try:
             if status:

@@ -28,7 +28,6 @@ cdef class Scan:
     cdef uint64_t ids_added    # the collection's count of added ids at that time
     cdef size_t size           # size of the next slice
     cdef uint64_t left         # remaining limit
-    cdef object rest           # the remaining ids, if the id tree exceeds max_memory; else None
 
     def __init__(self, CollectionBase collection not None, bytes low not None, bytes high,
                  bint reverse=False, limit=None, bint ids=False):
@@ -55,11 +54,11 @@ cdef class Scan:
         yield_gil()
         with cython.critical_section(self):
             while self.left:
-                item = self._next_buffered() if self.rest is None else self._next_from_rest(wait)
+                item = self._next_buffered()
                 if item is not None:
                     self.left -= 1
                     return item
-                if self.rest is not None or not self.more or not self._read(wait):
+                if not self.more or not self._read(wait):
                     break
         return None
 
@@ -160,9 +159,6 @@ cdef class Scan:
                         engine_leave(c.e)
             if status == VEL_BUSY:
                 return False
-            if status == VEL_E_MEMORY_LIMIT:
-                self._read_rest(low, high)
-                return wait
             if status:
                 c._check()
                 raise_status(c.e, status, &error)
@@ -186,23 +182,6 @@ cdef class Scan:
             return count > 0
         finally:
             buffer_free(&arena)
-
-    cdef int _read_rest(self, bytes low, bytes high) except -1:
-        ids = self.collection._ids(low, high)
-        if self.rest is None:
-            self.rest = reversed(ids) if self.reverse else iter(ids)
-        return 0
-
-    cdef object _next_from_rest(self, bint wait):
-        """Return the next document of `rest`."""
-        while wait:
-            id = next(self.rest, None)
-            if id is None:
-                break
-            document = self.collection._read(id, None)
-            if document is not None:
-                return id if self.ids else document
-        return None
 
 
 cdef size_t next_size(size_t size, list items) except 0:
