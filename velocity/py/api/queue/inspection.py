@@ -7,7 +7,7 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from velocity._core.errors import HistoryLostError
+from velocity._core.errors import HistoryLostError, MemoryLimitError
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue.arguments import EPOCH, SECOND
 from velocity.py.api.queue.job import JobInfo, info_of
@@ -24,7 +24,7 @@ def current_info(store: JobStore, id: str) -> JobInfo | None:
 
 def final_info(store: JobStore, id: str, end: float) -> JobInfo | None:
     """Wait until a job is done, dead or missing, or until `end` on the monotonic clock."""
-    changes = None
+    changes, can_watch = None, store.jobs._backend.capabilities.watch
     with contextlib.ExitStack() as stack:
         while (job := current_info(store, id)) is not None and job.state not in ("done", "dead"):
             if (left := end - time.monotonic()) <= 0:
@@ -33,11 +33,14 @@ def final_info(store: JobStore, id: str, end: float) -> JobInfo | None:
                 left = min(
                     left, max(POLL, (job.due - EPOCH).total_seconds() - store.time() / SECOND)
                 )
-            if not store.jobs._backend.capabilities.watch:
+            if not can_watch:
                 time.sleep(min(left, POLL))
             elif changes is None:
-                changes = stack.enter_context(store.jobs.watch({"_id": id}))
-                stack.enter_context(on_cancel(changes.close))
+                try:
+                    changes = stack.enter_context(store.jobs.watch({"_id": id}))
+                    stack.enter_context(on_cancel(changes.close))
+                except MemoryLimitError:  # the change buffer does not fit
+                    can_watch = False
             else:
                 try:
                     changes.next(min(left, store.wait_slice))

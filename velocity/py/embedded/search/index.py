@@ -134,7 +134,8 @@ class SearchIndex:
         try:
             self._build()
         except (ValueError, OSError) as error:  # tantivy's errors have no errno
-            if self._files is None or os.strerror(errno.ENOSPC) not in str(error):
+            is_full = any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT))
+            if self._files is None or not is_full:
                 raise
             files, self._files = self._files, None
             self._index = self._writer = None
