@@ -1,6 +1,7 @@
 /* checkpoint_check.c: checks that the runs match the trees (debug). See checkpoint.h. */
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
+#include "write/ids.h"
 
 #ifdef VEL_DEBUG
 
@@ -31,7 +32,7 @@ vel_status checkpoint_check(vel_engine *e, const char **why) {
     vel_status status = merge_iter_open(&c, &s->runs[RUN_GROUP_TREES], 0, RUNS_MAX);
     for (uint32_t i = 0; !status && i < e->alive_count; i++) {
         const vel_collection *x = e->alive[i];
-        if (x->ids_complete) status = check_tree(&c, &x->ids, why);
+        if (x->ids_complete && !ids_overflow(e, x)) status = check_tree(&c, &x->ids, why);
         for (uint32_t n = 0; !status && x->indexes && n < x->indexes->count; n++)
             status = check_tree(&c, &x->indexes->at[n]->tree, why);
     }

@@ -128,7 +128,7 @@ vel_status checkpoint_rebuild(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        if (c->ids.unloaded_count || ids_buffered_only(c)) ids_close(c);
+        if (c->ids.unloaded_count || ids_buffered_only(c) || ids_overflow(e, c)) ids_close(c);
         status = rebuild_indexes(e, c, error);
     }
     if (status) return status;

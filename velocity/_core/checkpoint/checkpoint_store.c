@@ -40,7 +40,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
         if (status) return status;
         run_manifest_tree *to = (run_manifest_tree *)(void *)(trees->data + trees->size);
         *to++ = (run_manifest_tree){TREE_KEYDIR, c->documents, 0, c->keydir, c->id, 0, 0};
-        if (c->ids_complete || ids_buffered_only(c))
+        if ((c->ids_complete && !ids_overflow(e, c)) || ids_buffered_only(c))
             *to++ = (run_manifest_tree){TREE_IDS, c->documents, 0, c->ids.keyspace, c->id, 0, 0};
         for (uint32_t n = 0; n < count; n++)
             if (is_adoptable(c->indexes->at[n])) describe_index(c->indexes->at[n], to++);

@@ -56,9 +56,9 @@ typedef struct vel_collection {
     bool batch_placed;
     /* The ordered ids, built for the first scan that needs them (write/ids.h). */
     bool ids_complete;        /* the tree has been built */
+    uint32_t ids_read_at;     /* monotonic seconds; maintained only in the overflow slab */
     vel_btree ids;            /* root 0: none */
     uint64_t ids_added;       /* atomic: ids inserted, or possibly inserted, since open */
-    int64_t ids_read_at;      /* monotonic ns; maintained only in the overflow slab */
     pthread_mutex_t ids_lock;  /* held while the tree is built */
     /* Cached columns (column_cache.h) and, to update them, the tags of the most recently changed
      * documents, indexed by change_count. Replacing `changed_tags` and `changed_mask` requires both

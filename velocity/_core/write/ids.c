@@ -10,7 +10,7 @@
 
 #define BUILD_SLICE 64                     /* ids inserted per lock hold: tens of microseconds */
 #define BUILD_PINNED ((size_t)512 << 10)   /* documents read per epoch pin: about 100 ms */
-#define OVERFLOW_IDLE ((int64_t)5000000000)  /* ns */
+#define OVERFLOW_IDLE 5u                   /* seconds */
 
 /* Makes a scan that has read ahead read the ids again. */
 static void count_added(vel_collection *c) {
@@ -24,17 +24,16 @@ void ids_close(vel_collection *c) {
     c->ids_complete = false;
 }
 
-static bool overflows(const vel_engine *e, const vel_collection *c) {
-    return c->ids.slab == &e->overflow;
-}
+static uint32_t seconds_now(void) { return (uint32_t)(clock_monotonic_ns() / 1000000000); }
 
 void ids_trim(vel_engine *e) {
     engine_requires_lock(e);
     if (!slab_is_open(&e->overflow)) return;
-    int64_t before = clock_monotonic_ns() - OVERFLOW_IDLE;
+    uint32_t now = seconds_now();
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
-        if (overflows(e, c) && c->ids_complete && c->ids_read_at < before) ids_close(c);
+        if (ids_overflow(e, c) && c->ids_complete && now - c->ids_read_at >= OVERFLOW_IDLE)
+            ids_close(c);
     }
     if (!e->overflow.used) slab_close(&e->overflow);
 }
@@ -216,14 +215,14 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_er
     vel_status status = engine_readable(e, c);
     if (!status && !slab_is_open(slab)) status = slab_open(slab, 0);
     if (!status) status = btree_open(&c->ids, slab);
-    if (!status) keyspaces_add(e, &c->ids);
+    if (!status && !ids_overflow(e, c)) keyspaces_add(e, &c->ids);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) status = fill(&b, error);
     pthread_mutex_lock(&e->commit_lock);
     if (!status && !ids_has_tree(c)) status = VEL_END;
     if (!status) c->ids_complete = true;
     else if (ids_has_tree(c)) ids_close(c);
-    c->ids_read_at = clock_monotonic_ns();
+    c->ids_read_at = seconds_now();
     evict_request(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffer_free(&b.strings);
@@ -289,7 +288,7 @@ vel_status ids_slice(vel_engine *e, vel_collection *c, const vel_range *range, b
             status = ids_open(e, c);
         if (!status && !c->ids_complete) status = VEL_BUSY;
         if (!status && !attached) evict_if_needed(e);
-        if (vel_unlikely(overflows(e, c))) c->ids_read_at = clock_monotonic_ns();
+        if (vel_unlikely(ids_overflow(e, c))) c->ids_read_at = seconds_now();
         btree_cursor at;
         /* Also ends with VEL_BUSY if the tree was discarded because a run is corrupt. */
         while (!status &&

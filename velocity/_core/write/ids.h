@@ -46,6 +46,10 @@ void ids_close(vel_collection *c);
 void ids_trim(vel_engine *e);
 
 VEL_INLINE bool ids_has_tree(const vel_collection *c) { return c->ids.root != 0; }
+/* Whether the tree is in the overflow slab. Such a tree is not recorded in the runs. */
+VEL_INLINE bool ids_overflow(const vel_engine *e, const vel_collection *c) {
+    return c->ids.slab == &e->overflow;
+}
 /* Whether there is no tree yet, but all ids are recorded in the write buffer and the runs. */
 VEL_INLINE bool ids_buffered_only(const vel_collection *c) {
     return c->ids.write_buffer && !c->ids.root;
