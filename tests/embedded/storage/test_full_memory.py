@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import os
+import threading
 
 import pytest
 
 import velocity
 from support.processes.children import run_in_fork
 from support.queues import HOUR
+from support.store import Store, contents
+from support.threads import running
 from velocity import MemoryLimitError
 
 LIMIT = 2 << 20
@@ -128,3 +131,57 @@ def test_the_headroom_is_bounded_and_its_contents_reopen(tmp_path):
         assert lock.extend()
     with velocity.open(tmp_path, max_memory=LIMIT) as db:
         assert db.queue("jobs").counts()["done"] == done
+
+
+def thin_out(collection):
+    """Leave a few documents, spread over all the memory that the collection used."""
+    collection.delete_many([str(n) for n in range(len(collection) - 1) if n % 200])
+
+
+@pytest.mark.parametrize(
+    "mode, settings",
+    [("memory-only", {}), ("memory-first", {}), ("memory-first", {"sync_writes": True})],
+)
+def test_memory_of_deleted_documents_serves_other_sizes(tmp_path, mode, settings):
+    store = Store(mode, tmp_path / "data")
+    db = store.open(max_memory=LIMIT, **settings)
+    users, files = indexed_users(db), db.create_collection("files")
+    fill(users, user)
+    thin_out(users)
+    kept, stop = contents(users), threading.Event()
+
+    def read():
+        while not stop.is_set():
+            found = users.find({"n": {"$gte": 0}})
+            assert {doc.id: (doc.version, doc.fields) for doc in found} == kept
+
+    with running(read):
+        try:
+            for size in (1000, 300, 3000):
+                files.clear()
+                fill(files, lambda _, size=size: {"data": bytes(size)})
+                assert len(files) * size > LIMIT / 2
+        finally:
+            stop.set()
+    assert contents(users) == kept
+    store.finish()
+
+
+def test_memory_of_deleted_documents_serves_an_index():
+    with velocity.open(max_memory=LIMIT) as db:
+        users, files = db.create_collection("users"), db.create_collection("files")
+        users.put_many((str(n), user(n)) for n in range(5000))
+        fill(files, lambda _: {"data": bytes(1000)})
+        with pytest.raises(MemoryLimitError):
+            users.create_index("name")
+        thin_out(files)
+        users.create_index("name")
+        assert users.find_one({"name": user(7)["name"]}).id == "7"
+
+
+def test_wait_for_a_job_needs_no_memory():
+    with velocity.open(max_memory=LIMIT) as db:
+        queue = db.queue("jobs", keep=HOUR)
+        id = queue.put("first")
+        fill_queue(queue, "x" * 1000)
+        assert queue.wait(id, timeout=0.1) is None

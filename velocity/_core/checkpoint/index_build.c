@@ -50,8 +50,8 @@ static vel_status begin(vel_engine *e, vel_collection *c, const index_definition
     return status;
 }
 
-vel_status index_create(vel_engine *e, vel_collection *c, const index_definition *d,
-                        vel_index **out, vel_error *error) {
+static vel_status create_once(vel_engine *e, vel_collection *c, const index_definition *d,
+                              vel_index **out, vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
     vel_index *ix;
@@ -62,9 +62,15 @@ vel_status index_create(vel_engine *e, vel_collection *c, const index_definition
     if (!status && (status = finish(e, ix, committed, index_grow(e, ix, error), error)))
         index_release(ix);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
-        return index_create(e, c, d, out, error);
     if (!status) *out = ix;
+    return status;
+}
+
+vel_status index_create(vel_engine *e, vel_collection *c, const index_definition *d,
+                        vel_index **out, vel_error *error) {
+    vel_status status = create_once(e, c, d, out, error);
+    for (bool first = true; status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, first); first = false)
+        status = create_once(e, c, d, out, error);
     return status;
 }
 

@@ -306,7 +306,7 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, true))
         return catalog_create(e, name, name_size, level, metadata, metadata_size, out, error);
     if (!status) *out = c;
     return status;
@@ -333,7 +333,7 @@ vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, con
     }
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e))
+    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, true))
         return catalog_rename(e, name, name_size, new_name, new_size, error);
     return status;
 }

@@ -9,6 +9,7 @@
 #include "keydir/prune.h"
 #include "write/cache_mode.h"
 #include "write/commit.h"
+#include "write/defragment.h"
 #include "write/deterministic.h"
 #include "write/disk_full.h"
 #include "write/headroom.h"
@@ -397,6 +398,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 typedef struct {
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
     bool headroom;           /* no more memory can be freed, so it uses the headroom */
+    bool defragmented;       /* only once, because a failed attempt leaves idle memory itself */
     uint8_t memory_rounds;
     uint64_t reclaims_seen;  /* see disk_full_retry */
 } retry_state;
@@ -417,6 +419,7 @@ static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, i
         if (!r->memory_rounds++) {
             engine_collect(e);
         } else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) {
+            if (!r->defragmented && (r->defragmented = defragment_waiting(e))) return VEL_OK;
             if (r->headroom || !(flags & APPLY_HEADROOM)) break;
             r->headroom = true;
         }

@@ -3,6 +3,7 @@
 
 #include "db/block.h"
 #include "index/index.h"
+#include "keydir/prune.h"
 
 #define IDLE_SHARE 32u  /* as a fraction of the budget: 1/32 */
 
@@ -63,13 +64,32 @@ static bool sort_free_blocks(vel_engine *e) {
     return slab_sort(&e->slab);
 }
 
-void defragment(vel_engine *e, uint64_t turnover) {
+static void release_moved(vel_engine *e) {
+    sort_free_blocks(e);
+    e->idle_memory = e->slab.memory - e->slab.used;
+}
+
+bool defragment(vel_engine *e, uint64_t turnover) {
     engine_requires_lock(e);
+    uint64_t budget = e->options.bounded ? e->cache.budget : e->slab.budget;
     uint64_t idle = e->slab.memory - e->slab.used, *least = &e->idle_memory;
     *least -= turnover / IDLE_SHARE < *least ? turnover / IDLE_SHARE : *least;
     if (idle < *least) *least = idle;
-    if (idle - *least < e->cache.budget / IDLE_SHARE || !sort_free_blocks(e)) return;
+    if (idle - *least < budget / IDLE_SHARE || !sort_free_blocks(e)) return false;
     move_all(e);
-    sort_free_blocks(e);
-    *least = e->slab.memory - e->slab.used;
+    release_moved(e);
+    return true;
+}
+
+bool defragment_waiting(vel_engine *e) {
+    if (e->options.bounded) return false;
+    pthread_mutex_lock(&e->commit_lock);
+    bool ran = defragment(e, 0);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!ran) return false;
+    engine_collect(e);
+    pthread_mutex_lock(&e->commit_lock);
+    release_moved(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    return true;
 }

@@ -1,10 +1,10 @@
-/* defragment.h: recovers the memory lost to slab fragmentation in a bounded engine.
+/* defragment.h: recovers the memory lost to slab fragmentation under a memory limit.
  *
  * The slab allocates memory per size class. When document sizes shift, a few old blocks can keep
  * all the memory that their class once needed. So blocks are moved to the front of their class, and
  * the slab releases the rest.
  *
- * Threads: commit_lock, while no batch is being applied.
+ * Threads: blocks move under the commit lock, while no batch is being applied.
  */
 #ifndef VEL_DEFRAGMENT_H
 #define VEL_DEFRAGMENT_H
@@ -12,7 +12,11 @@
 #include "db/engine.h"
 
 /* Defragment if 1/IDLE_SHARE of the budget has become idle since the last time. turnover: bytes
- * allocated and freed since the last call. Enough turnover allows a retry after a poor result. */
-void defragment(vel_engine *e, uint64_t turnover);
+ * allocated and freed since the last call. Enough turnover allows a retry after a poor result.
+ * Returns whether it ran. Requires commit_lock. */
+bool defragment(vel_engine *e, uint64_t turnover);
+/* Like defragment, after VEL_E_MEMORY_LIMIT in an engine that does not evict. It takes commit_lock
+ * itself, and waits for the readers of the moved blocks. Without the GIL. */
+bool defragment_waiting(vel_engine *e);
 
 #endif
