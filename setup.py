@@ -111,6 +111,8 @@ def generated_flags(extension):
     flags = [*extension.extra_compile_args, "-Wno-misleading-indentation"]
     if "-O3" in flags and extension.name not in HOT:
         flags += ["-O1", "-fno-lto", "-w"]  # -O1 reports initialized values as uninitialized
+    if "-g" in flags:
+        flags += ["-g1"]  # line tables suffice for stack traces, and tracking variables is slow
     return flags
 
 
