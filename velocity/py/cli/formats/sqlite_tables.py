@@ -23,7 +23,8 @@ def replace_tables(source: sqlite3.Connection, path: str) -> list[str]:
         sqlite3.Error: The copy failed, and the database is unchanged.
     """
     tables = dict(source.execute("SELECT name, sql FROM sqlite_master WHERE type = 'table'"))
-    with closing(sqlite3.connect(path, LOCK_TIMEOUT, isolation_level=None)) as target, target:
+    target = sqlite3.connect(path, timeout=LOCK_TIMEOUT, isolation_level=None)
+    with closing(target), target:
         target.execute("PRAGMA foreign_keys = OFF")  # DROP TABLE would cascade to other tables
         target.execute("BEGIN EXCLUSIVE")  # waits for readers once, instead of at each cache spill
         invalid_before = set(_invalid_dependents(target))
