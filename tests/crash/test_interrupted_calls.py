@@ -56,7 +56,8 @@ def test_backup_restore_and_repair_survive_interrupted_calls(tmp_path):
     source = LIBRARY + "".join(f"INTERRUPT({name}, -1)\n" for name in CALLS.split())
     library = tmp_path / "interrupt.so"
     command = ["cc", "-w", "-shared", "-fPIC", "-o", library, "-xc", "-", "-ldl"]
-    subprocess.run(command, input=source, text=True, check=True, timeout=DEADLINE)
+    plain = {**os.environ, "LD_PRELOAD": ""}  # a sanitizer would report the compiler's leaks
+    subprocess.run(command, input=source, env=plain, text=True, check=True, timeout=DEADLINE)
     preload = f"{os.environ.get('LD_PRELOAD', '')} {library}"
     environment = {**os.environ, "LD_PRELOAD": preload, "PYTHONPATH": os.pathsep.join(sys.path)}
     with open(tmp_path / "output", "w") as output:

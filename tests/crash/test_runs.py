@@ -316,11 +316,16 @@ def test_opening_when_no_run_can_be_written(durable):
 def test_read_only_process_adopts_runs_after_a_crash(durable):
     """It writes no file and rebuilds no index."""
     crashed, expected = crashed_with_a_tail(durable)
-    before = {path.name: path.stat() for path in crashed.path.iterdir()}
+
+    def files():  # without the access time, which reading changes
+        stats = {path.name: path.stat() for path in crashed.path.iterdir()}
+        return {name: (s.st_ino, s.st_size, s.st_ctime_ns) for name, s in stats.items()}
+
+    before = files()
     with crashed.open(read_only=True) as db:
         assert memory(db["jobs"])["n_1"] == EMPTY
         check(db["jobs"], expected)
-        assert {path.name: path.stat() for path in crashed.path.iterdir()} == before
+        assert files() == before
 
 
 def test_a_kill_just_after_segments_were_replaced(durable):
