@@ -139,7 +139,8 @@ cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
             f"a message must be at most {w.size_max:,} bytes. Send or request less data at a time")
     if buffer_reserve(&w.out, size) != VEL_OK:
         raise MemoryError
-    memcpy(w.out.data + w.out.size, bytes, size)
+    if size:  # an empty buffer has no address
+        memcpy(w.out.data + w.out.size, bytes, size)
     w.out.size += size
     return 0
 
