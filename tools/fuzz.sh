@@ -25,7 +25,7 @@ flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-
 core=(base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
     value_order names record fileio descriptors faults mapped directory segment compressed manifest
     run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
-    group sort rfc3339 schema frame fast_path mailbox spin plain_call value_inline write_codec
+    group sort rfc3339 schema frame fast_path mailbox poller spin plain_call value_inline write_codec
     transaction_request queue_request limits merge_sort projection
     query_call query_call_filter query_call_update edit_check edit_apply
     cell key_table program evaluator operator_numbers operator_dates operator_containers join
