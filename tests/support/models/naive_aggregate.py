@@ -260,7 +260,7 @@ def lookup(spec, documents, others):
             mine |= {order(value) for value in (end if isinstance(end, list) else [end])}
         for end in ends(other, spec["foreignField"]):
             theirs |= {order(value) for value in ([end, *end] if isinstance(end, list) else [end])}
-        return bool(mine & theirs)
+        return bool((mine or {order(None)}) & theirs)
 
     return [
         put(document, spec["as"], [o for o in others[spec["from"]] if meets(document, o)])
