@@ -81,7 +81,6 @@ def in_processes(db, url, worker):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 @pytest.mark.parametrize("run", [in_threads, in_forks, in_processes])
 @pytest.mark.races("examples/sqlite_backend")
 def test_no_update_is_lost_and_no_job_is_claimed_twice(db, url, run):

@@ -112,7 +112,6 @@ def test_incr_has_no_overflow_and_rejects_other_types(cache):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
 @pytest.mark.parametrize("start", [0, 2**70], ids=["stored as an integer", "pickled"])
 def test_add_incr_and_touch_are_atomic_across_processes(cache, start):
     def work():

@@ -235,7 +235,6 @@ def test_asyncio_waits_resumes_and_loses_nothing_to_a_cancellation(url, users):
     run_async(main())
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_watch_continues_in_both_processes_after_a_fork(users):
     watch = users.watch()
     users.put("before", {})

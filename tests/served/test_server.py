@@ -385,7 +385,6 @@ def test_serve_rejects_invalid_arguments(db):
         velocity.serve("data", "127.0.0.1:0")
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_fork_does_not_keep_connections_open(db, server):
     """A client must see the connection close when its server stops, even if the server has forked."""
     with Raw(server.addresses[0]) as raw:

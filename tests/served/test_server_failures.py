@@ -281,7 +281,6 @@ def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch
             server.close()
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_fork_has_its_own_connection(db, tmp_path):
     server = serve(db, tmp_path / "s")
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
@@ -298,7 +297,6 @@ def test_a_fork_has_its_own_connection(db, tmp_path):
     server.close()
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_crashed_client_leaves_no_connection_or_transaction(db, tmp_path):
     server = serve(db, tmp_path / "s")
     if (pid := os.fork()) == 0:
