@@ -31,6 +31,7 @@ def test_a_short_run_agrees_with_the_embedded_engine(scratch):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(3600)  # it reads the whole database after each write
 def test_a_long_run_agrees_with_the_embedded_engine(scratch):
     compare(scratch.open(), scratch.backend.lacks, SEED, 4 * ROUNDS)
 

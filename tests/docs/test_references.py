@@ -67,6 +67,8 @@ def test_source_paths_exist(page):
 
 @pytest.mark.parametrize("page", PAGES)
 def test_dotted_names_exist(page):
+    if "velocity.celery" in read_page(page):
+        pytest.importorskip("celery")
     assert missing_names(read_page(page)) == []
 
 

@@ -79,7 +79,11 @@ def test_unique_positional_index_survives_a_reopen(durable):
     games.create_index("r.0.a", unique=True)
     games.put_many([("one", {"r": [{"a": 1}, {}]}), ("two", {"r": [{"a": 2}, {}]})])
     games = durable.reopen().collection("games")
-    assert games.find_one({"r.0.a": 2}).id == "two" and games.indexes[0].entries == 2
+    assert games.find_one({"r.0.a": 2}).id == "two"
+    with pytest.raises(UniqueError):
+        games.put("three", {"r": [{"a": 1}]})
+    if "storage_primitives" in durable.backend.lacks:  # a StorageBackend does not count entries
+        assert games.indexes[0].entries == 2
 
 
 def some_value(rng, depth=0):
