@@ -13,6 +13,7 @@ from velocity._core.interrupts import reraise_interrupt
 P = ParamSpec("P")
 T = TypeVar("T")
 
+DISK_FULL = errno.ENOSPC, errno.EDQUOT
 UNSUPPORTED = errno.ENOTSUP, errno.EINVAL, errno.ENOTTY  # F_FULLFSYNC on a file system without it
 
 

@@ -9,7 +9,6 @@ Clients keep the old file open. docs/internals/formats.md has the layout.
 from __future__ import annotations
 
 import contextlib
-import errno
 import logging
 import mmap
 import os
@@ -19,7 +18,7 @@ import weakref
 from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
 from velocity._core.errors import StorageError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.runtime.files import retry_interrupted
+from velocity.py.runtime.files import DISK_FULL, retry_interrupted
 
 logger = logging.getLogger("velocity")
 
@@ -97,7 +96,7 @@ def create_marks(directory: str, instance: bytes, recovered: int) -> memoryview 
         with contextlib.suppress(OSError):
             os.unlink(f"{path}.tmp")
         reraise_interrupt(error)
-        if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+        if error.errno not in DISK_FULL:
             raise StorageError(
                 error.errno,
                 f"{path}: cannot create and map the file: {error.strerror}. share=True requires a "

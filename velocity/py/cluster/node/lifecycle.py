@@ -6,7 +6,6 @@ Raft instance that starts from the stored log and state, as after a crash.
 
 from __future__ import annotations
 
-import errno
 import logging
 import math
 import threading
@@ -23,6 +22,7 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.runtime.files import DISK_FULL
 
 logger = logging.getLogger("velocity")
 
@@ -33,7 +33,7 @@ SPACE_POLL, SPACE_POLL_MAX, RELAPSE = 0.5, 8.0, 60.0
 
 
 def is_disk_full(error: BaseException) -> bool:
-    return isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
+    return isinstance(error, OSError) and error.errno in DISK_FULL
 
 
 class ManagedNode(Node):

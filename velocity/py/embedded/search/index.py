@@ -30,6 +30,7 @@ from velocity.py.embedded.search.highlight import highlight
 from velocity.py.embedded.search.query import HighlightTerms, QueryBuilder, chosen_fields
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.runtime.extras import missing_extra
+from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.threads import native_lock
 
 HEAP = 32 << 20  # bytes that the index writer buffers before it writes a segment
@@ -134,7 +135,7 @@ class SearchIndex:
         try:
             self._build()
         except (ValueError, OSError) as error:  # tantivy's errors have no errno
-            is_full = any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT))
+            is_full = any(os.strerror(code) in str(error) for code in DISK_FULL)
             if self._files is None or not is_full:
                 raise
             files, self._files = self._files, None
