@@ -83,6 +83,27 @@ def test_a_node_merges_eventual_writes_beyond_its_max_memory(tmp_path):
         eventually(lambda: len(logs) == 1)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("level", ["eventual", "strong"])
+def test_every_node_stays_near_max_memory_when_document_sizes_shift(tmp_path, level):
+    limit = 4 << 20
+    settings = {"storage_mode": "memory-first", "max_memory": limit, "timeout": DEADLINE}
+    with Cluster(tmp_path, 2, **settings) as cluster:
+        files = cluster.nodes["n1"].create_collection("files", consistency=level)
+
+        def wait_for_the_other_node():
+            eventually(lambda: len(cluster.nodes["n2"]["files"]) == len(files))
+
+        for size in (4000, 5000, 6000, 7000, 8000, 10_000, 12_000, 14_000):
+            ids = [f"{size}-{n:03}" for n in range(limit // 3 // size)]
+            files.put_many((id, {"data": bytes(size)}) for id in ids)
+            wait_for_the_other_node()
+            files.delete_many(ids[:-1])
+            wait_for_the_other_node()
+        for db in cluster.nodes.values():
+            assert db.stats().memory_usage < 2 * limit
+
+
 def test_health_and_metrics_report_divergence(cluster, monkeypatch):
     pytest.importorskip("prometheus_client")
     db = cluster.nodes["n1"]

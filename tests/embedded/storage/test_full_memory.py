@@ -12,7 +12,7 @@ import velocity
 from support.processes.children import run_in_fork
 from support.queues import HOUR
 from support.store import Store, contents
-from support.threads import running
+from support.threads import run_threads, running
 from velocity import MemoryLimitError
 
 LIMIT = 2 << 20
@@ -167,8 +167,28 @@ def test_memory_of_deleted_documents_serves_other_sizes(tmp_path, mode, settings
     store.finish()
 
 
-def test_memory_of_deleted_documents_serves_an_index():
-    with velocity.open(max_memory=LIMIT) as db:
+@pytest.mark.slow
+def test_concurrent_writers_all_get_the_memory_that_one_of_them_recovers():
+    def run(small, large):
+        fill(small, lambda _: {"data": bytes(100)})
+        small.delete_many([str(n) for n in range(0, len(small) - 1, 2)])
+
+        def work(number):
+            if number < 2:
+                return [small.count({"data": {"$size": 3}}) for _ in range(5)]
+            return large.put(str(number), {"data": bytes(20_000)})
+
+        run_threads(work, 8)
+        assert len(large) == 6
+
+    for _ in range(40):
+        with velocity.open(max_memory=4 * LIMIT) as db:
+            run(db.create_collection("small"), db.create_collection("large"))
+
+
+@pytest.mark.parametrize("sync_writes", [False, True])
+def test_memory_of_deleted_documents_serves_an_index(tmp_path, sync_writes):
+    with velocity.open(tmp_path, max_memory=LIMIT, sync_writes=sync_writes) as db:
         users, files = db.create_collection("users"), db.create_collection("files")
         users.put_many((str(n), user(n)) for n in range(5000))
         fill(files, lambda _: {"data": bytes(1000)})
@@ -177,6 +197,20 @@ def test_memory_of_deleted_documents_serves_an_index():
         thin_out(files)
         users.create_index("name")
         assert users.find_one({"name": user(7)["name"]}).id == "7"
+
+
+def test_an_index_gets_the_memory_of_both_cached_columns_and_deleted_documents():
+    with velocity.open(max_memory=8 * LIMIT) as db:
+        users, files = db.create_collection("users"), db.create_collection("files")
+        users.put_many((str(n), {"n": n, "name": f"{n:<250}"}) for n in range(20_000))
+        while db.stats().memory_usage < 6.5 * LIMIT:
+            files.put_many([(str(len(files) + n), {"data": bytes(1000)}) for n in range(100)])
+        thin_out(files)
+        for _ in range(3):
+            assert users.count({"n": {"$gte": 0}}) == len(users)
+        assert db.stats().extra["column_memory"]
+        users.create_index("name")
+        assert users.find_one({"name": f"{7:<250}"}).id == "7"
 
 
 def test_wait_for_a_job_needs_no_memory():

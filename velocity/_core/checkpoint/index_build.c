@@ -68,9 +68,10 @@ static vel_status create_once(vel_engine *e, vel_collection *c, const index_defi
 
 vel_status index_create(vel_engine *e, vel_collection *c, const index_definition *d,
                         vel_index **out, vel_error *error) {
-    vel_status status = create_once(e, c, d, out, error);
-    for (bool first = true; status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, first); first = false)
-        status = create_once(e, c, d, out, error);
+    vel_status status;
+    bool defragmented = false;
+    do status = create_once(e, c, d, out, error);
+    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, &defragmented));
     return status;
 }
 

@@ -17,12 +17,13 @@
  *   - `manifest_lock` is held while the manifest is built and stored, so the newest version is
  *     stored last.
  *   - `reap_lock` is held by the thread that reaps expired documents.
+ *   - `defragment_lock` is held until the blocks that defragment_waiting has moved are free.
  *   - `prealloc_lock` (vel_log) is held while log files grow. A thread that holds commit_lock only
  *     tries it.
  *   - `watch_lock` guards the readers of the change feed, and their waits (changes.h).
  *   Lock order: reap_lock, compaction_lock, catalog_lock, sync leadership, manifest_lock,
- *   prealloc_lock, columns_lock (column_cache.h), commit_lock, and then one of lookup_lock,
- *   wake_lock and watch_lock. Take no lock while pinned.
+ *   prealloc_lock, columns_lock (column_cache.h), defragment_lock, commit_lock, and then one of
+ *   lookup_lock, wake_lock and watch_lock. Take no lock while pinned.
  *
  * A block in the slab is [header u64] [cache state u64, in bounded modes] record. A cold block has
  * only the header (block.h). Without a log or a cache, a block has only the record. `record_offset`
@@ -88,7 +89,7 @@ struct vel_engine {
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
     uint64_t busy;            /* atomic: active calls that close must wait for */
 
-    pthread_mutex_t reap_lock;
+    pthread_mutex_t reap_lock, defragment_lock;
     uint32_t reaping;  /* atomic: the holder of reap_lock has popped heap entries */
 
     /* Guarded by commit_lock. */
@@ -105,7 +106,7 @@ struct vel_engine {
     uint64_t expiry_charged;  /* bytes of the expiry heap charged to the slab's budget */
     vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */
     uint64_t column_memory;   /* bytes of cached columns; read relaxed */
-    uint64_t idle_memory;     /* unused slab bytes after the last defragmentation */
+    uint64_t idle_memory;     /* unused slab bytes after the last defragmentation; read relaxed */
     vel_cache cache;
     vel_buffer scratch;       /* merged bodies and cold records of the batch being planned */
     vel_undo *undo;

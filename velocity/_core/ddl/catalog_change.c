@@ -261,9 +261,9 @@ static void lock_catalog(vel_engine *e) {
     atomic_add_relaxed(&e->catalog_waiters, -1);
 }
 
-vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,
-                          const uint8_t *metadata, size_t metadata_size, vel_collection **out,
-                          vel_error *error) {
+static vel_status try_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,
+                             const uint8_t *metadata, size_t metadata_size, vel_collection **out,
+                             vel_error *error) {
     vel_status status = metadata_check(metadata_size, error);
     if (!status) status = engine_enter(e);
     if (status) return status;
@@ -306,14 +306,22 @@ vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uin
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, true))
-        return catalog_create(e, name, name_size, level, metadata, metadata_size, out, error);
     if (!status) *out = c;
     return status;
 }
 
-vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, const char *new_name,
-                          size_t new_size, vel_error *error) {
+vel_status catalog_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,
+                          const uint8_t *metadata, size_t metadata_size, vel_collection **out,
+                          vel_error *error) {
+    vel_status status;
+    bool defragmented = false;
+    do status = try_create(e, name, name_size, level, metadata, metadata_size, out, error);
+    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, &defragmented));
+    return status;
+}
+
+static vel_status try_rename(vel_engine *e, const char *name, size_t name_size,
+                             const char *new_name, size_t new_size, vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
     lock_catalog(e);
@@ -333,8 +341,15 @@ vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, con
     }
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
-    if (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, true))
-        return catalog_rename(e, name, name_size, new_name, new_size, error);
+    return status;
+}
+
+vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, const char *new_name,
+                          size_t new_size, vel_error *error) {
+    vel_status status;
+    bool defragmented = false;
+    do status = try_rename(e, name, name_size, new_name, new_size, error);
+    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, &defragmented));
     return status;
 }
 

@@ -173,6 +173,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     pthread_mutex_init(&e->lookup_lock, NULL);
     pthread_mutex_init(&e->compaction_lock, NULL);
     pthread_mutex_init(&e->reap_lock, NULL);
+    pthread_mutex_init(&e->defragment_lock, NULL);
     pthread_mutex_init(&e->manifest_lock, NULL);
     pthread_mutex_init(&e->watch_lock, NULL);
     cond_init(&e->watch_wake);
@@ -282,6 +283,7 @@ void engine_free(vel_engine *e) {
     pthread_mutex_destroy(&e->lookup_lock);
     pthread_mutex_destroy(&e->compaction_lock);
     pthread_mutex_destroy(&e->reap_lock);
+    pthread_mutex_destroy(&e->defragment_lock);
     pthread_mutex_destroy(&e->manifest_lock);
     pthread_mutex_destroy(&e->watch_lock);
     pthread_cond_destroy(&e->watch_wake);

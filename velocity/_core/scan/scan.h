@@ -19,11 +19,6 @@ vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
 vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, record_visit visit,
                             void *context, vel_error *error);
 
-/* Ids with from <= id < to. If `to` is NULL, there is no upper bound. */
-typedef struct {
-    const uint8_t *from, *to;
-    uint32_t from_size, to_size;
-} vel_range;
 typedef struct { uint64_t at; uint32_t size; } vel_id;
 
 /* List the ids of the live documents, sorted bytewise, without using the ordered ids.

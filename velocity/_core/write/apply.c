@@ -398,7 +398,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 typedef struct {
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
     bool headroom;           /* no more memory can be freed, so it uses the headroom */
-    bool defragmented;       /* only once, because a failed attempt leaves idle memory itself */
+    bool defragmented;       /* see defragment_once */
     uint8_t memory_rounds;
     uint64_t reclaims_seen;  /* see disk_full_retry */
 } retry_state;
@@ -419,7 +419,7 @@ static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, i
         if (!r->memory_rounds++) {
             engine_collect(e);
         } else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) {
-            if (!r->defragmented && (r->defragmented = defragment_waiting(e))) return VEL_OK;
+            if (defragment_once(e, &r->defragmented)) return VEL_OK;
             if (r->headroom || !(flags & APPLY_HEADROOM)) break;
             r->headroom = true;
         }
@@ -469,6 +469,7 @@ vel_status apply_batch(vel_engine *e, vel_write *w, size_t count, vel_choose cho
 static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choose choose,
                             void *context, int64_t now, int flags, vel_outcome *outcome,
                             vel_error *error) {
+    if (e->options.soft_limit && soft_limit_defragment(e, flags)) return VEL_BUSY;
     if (e->options.deterministic)
         return apply_deterministic(e, w, count, choose, context, now, flags, outcome, error);
     if (engine_is_cache(e))

@@ -91,13 +91,13 @@ vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_ch
     return status;
 }
 
-bool reclaim_memory(vel_engine *e, bool may_defragment) {
+bool reclaim_memory(vel_engine *e, bool *defragmented) {
     vel_error error;
     if (engine_enter(e)) return false;
     bool freed = column_cache_trim(e, INT64_MAX) ||
                  (engine_is_cache(e) && !evict_bytes(e, false, e->cache.budget / 16, 0, 0, &error));
     if (freed) engine_collect(e);
-    else freed = may_defragment && defragment_waiting(e);
+    else freed = defragment_once(e, defragmented);
     engine_leave(e);
     return freed;
 }
@@ -105,7 +105,8 @@ bool reclaim_memory(vel_engine *e, bool may_defragment) {
 vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                                    uint32_t position, uint64_t *floor, uint64_t *newest) {
     vel_status status;
+    bool defragmented = false;
     do status = changes_open(r, e, c, since, position, MODE_BLOCKING, floor, newest);
-    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, true));
+    while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, &defragmented));
     return status;
 }

@@ -14,10 +14,9 @@ vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_ch
                           void *context, int64_t now, int flags, vel_outcome *outcome,
                           vel_error *error);
 /* Call it after VEL_E_MEMORY_LIMIT from anything but a write, and retry if it returns true. It
- * frees cached columns or, in a cache, evicts a sixteenth of max_memory. Otherwise it may
- * defragment, which a call whose failure leaves idle memory must allow only once.
- * Without the GIL. */
-bool reclaim_memory(vel_engine *e, bool may_defragment);
+ * frees cached columns or, in a cache, evicts a sixteenth of max_memory. Otherwise it defragments,
+ * as defragment_once does. Without the GIL. */
+bool reclaim_memory(vel_engine *e, bool *defragmented);
 /* changes_open that calls reclaim_memory and retries if the change ring does not fit. */
 vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                                    uint32_t position, uint64_t *floor, uint64_t *newest);

@@ -4,6 +4,7 @@
 #include "db/block.h"
 #include "index/index.h"
 #include "keydir/prune.h"
+#include "write/undo.h"
 
 #define IDLE_SHARE 32u  /* as a fraction of the budget: 1/32 */
 
@@ -52,6 +53,8 @@ static void move_all(vel_engine *e) {
     moved.count = 0;
     for (uint32_t i = 0; slots && i < e->alive_count; i++)
         if (!e->alive[i]->dropped) move_collection(&p, e->alive[i], slots);
+    for (uint64_t i = 0; i < e->undo_count; i++)
+        if (e->undo[i].old_ref) e->undo[i].old_ref = move(&p, e->undo[i].old_ref);
     cache_move(e, move, &p);
     for (size_t i = 0; i < p.count; i++) epoch_group_add(&moved, &e->limbo, &e->slab, p.moved[i]);
     epoch_retire_group(&e->limbo, &e->slab, &moved);
@@ -66,30 +69,42 @@ static bool sort_free_blocks(vel_engine *e) {
 
 static void release_moved(vel_engine *e) {
     sort_free_blocks(e);
-    e->idle_memory = e->slab.memory - e->slab.used;
+    atomic_set_relaxed(&e->idle_memory, e->slab.memory - e->slab.used);
+}
+
+bool defragment_is_due(const vel_engine *e) {
+    uint64_t budget = e->options.bounded ? e->cache.budget : e->slab.budget;
+    uint64_t needed = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->idle_memory);
+    return atomic_get_relaxed(&e->slab.memory) >= needed + budget / IDLE_SHARE;
 }
 
 bool defragment(vel_engine *e, uint64_t turnover) {
     engine_requires_lock(e);
-    uint64_t budget = e->options.bounded ? e->cache.budget : e->slab.budget;
-    uint64_t idle = e->slab.memory - e->slab.used, *least = &e->idle_memory;
-    *least -= turnover / IDLE_SHARE < *least ? turnover / IDLE_SHARE : *least;
-    if (idle < *least) *least = idle;
-    if (idle - *least < budget / IDLE_SHARE || !sort_free_blocks(e)) return false;
+    uint64_t idle = e->slab.memory - e->slab.used, least = e->idle_memory;
+    least -= turnover / IDLE_SHARE < least ? turnover / IDLE_SHARE : least;
+    atomic_set_relaxed(&e->idle_memory, idle < least ? idle : least);
+    if (!defragment_is_due(e) || !sort_free_blocks(e)) return false;
     move_all(e);
     release_moved(e);
     return true;
 }
 
-bool defragment_waiting(vel_engine *e) {
-    if (e->options.bounded) return false;
+void defragment_waiting(vel_engine *e) {
+    pthread_mutex_lock(&e->defragment_lock);
+    engine_undo_collect(e);
     pthread_mutex_lock(&e->commit_lock);
-    bool ran = defragment(e, 0);
+    if (defragment(e, 0)) {
+        pthread_mutex_unlock(&e->commit_lock);
+        engine_collect(e);
+        pthread_mutex_lock(&e->commit_lock);
+        release_moved(e);
+    }
     pthread_mutex_unlock(&e->commit_lock);
-    if (!ran) return false;
-    engine_collect(e);
-    pthread_mutex_lock(&e->commit_lock);
-    release_moved(e);
-    pthread_mutex_unlock(&e->commit_lock);
-    return true;
+    pthread_mutex_unlock(&e->defragment_lock);
+}
+
+bool defragment_once(vel_engine *e, bool *done) {
+    if (*done || e->options.bounded) return false;
+    defragment_waiting(e);
+    return *done = true;
 }

@@ -22,6 +22,12 @@
 #include "scan/scan.h"
 #include "write/batch_plan.h"
 
+/* Ids with from <= id < to. If `to` is NULL, there is no upper bound. */
+typedef struct {
+    const uint8_t *from, *to;
+    uint32_t from_size, to_size;
+} vel_range;
+
 /* Copy the first `limit` ids of a range (the last, if `reverse`) into `ids` and the arena, which is
  * cleared first. Includes the ids of expired documents. attached: the caller holds the GIL, and
  * gets VEL_BUSY if the call would block or build the tree: retry without the GIL. Returns VEL_OK;

@@ -1,8 +1,9 @@
 /* soft_limit.c: see soft_limit.h. */
 #include "write/soft_limit.h"
 
-#include "keydir/prune.h"
+#include "write/defragment.h"
 #include "write/headroom.h"
+#include "write/undo.h"
 
 /* Free blocks and cached columns do not count, because a write can use their memory. */
 static bool fits(const vel_engine *e, uint64_t size, bool headroom) {
@@ -13,8 +14,16 @@ static bool fits(const vel_engine *e, uint64_t size, bool headroom) {
 vel_status soft_limit_check(vel_engine *e, uint64_t size, bool headroom, bool nonblock) {
     if (!e->slab.budget || fits(e, size, headroom)) return VEL_OK;
     if (nonblock) return VEL_BUSY;
-    engine_collect(e);
+    engine_undo_collect(e);
     return fits(e, size, headroom) ? VEL_OK : VEL_E_MEMORY_LIMIT;
+}
+
+vel_status soft_limit_defragment(vel_engine *e, int flags) {
+    uint64_t memory = atomic_get_relaxed(&e->slab.memory) + atomic_get_relaxed(&e->slab.charged);
+    if (!e->slab.budget || memory <= e->slab.budget || !defragment_is_due(e)) return VEL_OK;
+    if (flags & APPLY_NONBLOCK) return VEL_BUSY;
+    defragment_waiting(e);
+    return VEL_OK;
 }
 
 vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags) {

@@ -14,6 +14,9 @@
  * `nonblock` is set and memory must be reclaimed to decide. Requires: engine_enter, unless
  * `nonblock` is set. `headroom` adds the headroom (headroom.h) to the limit. */
 vel_status soft_limit_check(vel_engine *e, uint64_t size, bool headroom, bool nonblock);
+/* Call it before each batch, because no failed allocation reveals that free blocks of other sizes
+ * exceed the limit. Returns VEL_OK, or VEL_BUSY with APPLY_NONBLOCK. */
+vel_status soft_limit_defragment(vel_engine *e, int flags);
 /* soft_limit_check for the local writes of a batch. It exempts deletes, the records of other nodes
  * and the internal collections, which are local. */
 vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags);

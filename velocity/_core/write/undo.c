@@ -4,6 +4,7 @@
 #include "db/block.h"
 #include "db/engine.h"
 #include "index/index.h"
+#include "keydir/prune.h"
 #include "write/ids.h"
 
 static void undo_one(vel_engine *e, const vel_undo *u) {
@@ -59,6 +60,13 @@ void engine_undo_trim(vel_engine *e) {
     if (!i) return;
     for (; i < e->undo_count; i++) e->undo[kept++] = e->undo[i];
     e->undo_count = kept;
+}
+
+void engine_undo_collect(vel_engine *e) {
+    pthread_mutex_lock(&e->commit_lock);
+    engine_undo_trim(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    engine_collect(e);
 }
 
 vel_status engine_undo_reserve(vel_engine *e, size_t count) {
