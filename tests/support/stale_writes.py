@@ -11,6 +11,7 @@ import pytest
 from support.proxies import without_proxies
 from velocity import BatchOperation, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
+from velocity.py.api.handles import ProxyCollection
 from velocity.py.backends.storage.pending import PENDING, metadata_of
 
 INC = {"$inc": {"n": 10}}
@@ -32,9 +33,14 @@ class Subject:
         self.job = self.queue.claim(renew=False)
         self.queue.put("ready", id="ready")
 
+    def bare_handle(self):
+        """The handle that the backend's primitives take."""
+        handle = without_proxies(self.c)
+        return handle._inner if type(handle) is ProxyCollection else handle
+
     def load(self, expires):
         self.c._backend.load(
-            without_proxies(self.c), make_documents([Record("a", {}, 7, 1, 1, expires)])
+            self.bare_handle(), make_documents([Record("a", {}, 7, 1, 1, expires)])
         )
 
     def deletions(self):
@@ -87,9 +93,7 @@ BY_HANDLE = {
     "queue_change": lambda s: s.job.done(),
     "queue cancel": lambda s: s.queue.cancel("ready"),
     "queue purge": lambda s: s.queue.purge(),
-    "commit": lambda s: s.c._backend.apply(
-        [("delete", without_proxies(s.c), "a", None, None, None)]
-    ),
+    "commit": lambda s: s.c._backend.apply([("delete", s.bare_handle(), "a", None, None, None)]),
     "put_arrow": lambda s: s.c.put_arrow(pytest.importorskip("pyarrow").table({"_id": ["c"]})),
 }
 BY_NAME = {
