@@ -113,6 +113,7 @@ def indexed(c):
     return [sorted(each.id for each in c.find(filter)) for filter in filters]
 
 
+@pytest.mark.needs("single_node")  # the fixture `general` would count the calls of all nodes
 @pytest.mark.parametrize("rounds", [12, pytest.param(70, marks=pytest.mark.slow)])
 def test_results_errors_and_events_are_those_of_the_general_path(rounds, store, general):
     rng, db, in_core = random.Random(f"{store.mode}{rounds}"), store.open(), 0
@@ -221,6 +222,7 @@ def test_a_result_above_the_size_limit_is_rejected():
         assert c["d"].version == 2
 
 
+@pytest.mark.needs("single_node")
 def test_a_failed_sync_rolls_an_edit_back(durable):
     db = durable.open(sync_writes=True)
     c = db.create_collection("c")
@@ -233,6 +235,7 @@ def test_a_failed_sync_rolls_an_edit_back(durable):
         db.close()
 
 
+@pytest.mark.needs("single_node")
 def test_concurrent_edits_lose_nothing(store, general):
     c = store.open().create_collection("c")
     c.put("d", {})
