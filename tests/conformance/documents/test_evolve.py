@@ -137,7 +137,7 @@ def test_concurrent_writes_conform_to_the_old_or_the_new_schema(db):
                         assert "'m' is required" in str(error)
                         continue
                     assert people.schema == narrow
-                    assert all(type(doc.get("m")) is int for doc in people.scan())
+                    assert all(type(doc.get("m")) is int for doc in people.find({}).documents)
                     people.evolve(wide)
             finally:
                 stop.set()
