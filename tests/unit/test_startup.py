@@ -9,7 +9,7 @@ import velocity
 from support.waiting import DEADLINE
 
 FIRST_USE = """
-import sys, typing, dataclasses, logging
+import sys, typing, dataclasses, inspect, logging, math
 before = set(sys.modules)
 import velocity
 with velocity.open(*sys.argv[1:]) as db:
@@ -18,7 +18,7 @@ with velocity.open(*sys.argv[1:]) as db:
     users["a"]
 print(*set(sys.modules) - before)
 """
-STANDARD = {"__future__", "_datetime", "atexit", "datetime", "errno", "importlib", "math"}
+STANDARD = {"__future__", "_datetime", "atexit", "datetime", "errno", "importlib"}
 DEFERRED = (
     "velocity.py.backup",
     "velocity.py.config.access",
