@@ -9,7 +9,7 @@ import velocity
 from support.waiting import DEADLINE
 
 FIRST_USE = """
-import sys, typing, dataclasses, inspect, logging, math
+import sys, typing, copy, dataclasses, inspect, logging, math
 before = set(sys.modules)
 import velocity
 with velocity.open(*sys.argv[1:]) as db:
