@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import pickle
+import struct
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -13,8 +13,10 @@ from velocity.py.api.collection import Collection
 from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.formats.shapes import Shape
 from velocity.py.language.id_field import ID
+from velocity.py.wire.values import decode_value, encode_value
 
 FIELDS_SHOWN = 10  # in one warning
+_SIZE = struct.Struct("<I")  # precedes each row in a table's file
 
 Row = tuple[str, dict[str, Any]]  # an id, and the fields including the id field
 
@@ -110,7 +112,8 @@ class Table:
         self._file = file
         for row in rows:
             self.shape.add_fields(row[1])
-            pickle.dump(row, file)
+            encoded = encode_value(list(row))
+            file.write(_SIZE.pack(len(encoded)) + encoded)
         self.size = file.tell()  # approximate, in bytes
 
     def __len__(self) -> int:
@@ -118,7 +121,10 @@ class Table:
 
     def rows(self) -> Iterator[Row]:
         self._file.seek(0)
-        return (pickle.load(self._file) for _ in range(len(self)))
+        for _ in range(len(self)):
+            (size,) = _SIZE.unpack(self._file.read(_SIZE.size))
+            id, fields = decode_value(self._file.read(size))
+            yield id, fields
 
 
 def _listed(fields: dict[str, str | None]) -> str:
