@@ -104,6 +104,27 @@ def test_every_node_stays_near_max_memory_when_document_sizes_shift(tmp_path, le
             assert db.stats().memory_usage < 2 * limit
 
 
+@pytest.mark.slow
+def test_deleted_large_documents_do_not_postpone_defragmentation(tmp_path):
+    limit = 16 << 20
+    settings = {"storage_mode": "memory-first", "max_memory": limit, "timeout": DEADLINE}
+    with Cluster(tmp_path, 1, **settings) as cluster:
+        db = cluster.nodes["n1"]
+        files = db.create_collection("files", consistency="strong")
+        for id in "abcdefg":
+            files.put(id, {"data": bytes(2_000_000)})
+        files.update_where({}, {"$set": {"seen": 1}})
+        files.update("a", {"$set": {"seen": 2}})
+        files.clear()
+        for batch in range(12):
+            files.put_many((f"{batch}-{n}", {"data": bytes(950)}) for n in range(1000))
+        for size in (int(3000 * 1.15**step) for step in range(12)):
+            ids = [f"{size}-{n}" for n in range(limit // 10 // size)]
+            files.put_many((id, {"data": bytes(size)}) for id in ids)
+            files.delete_many(ids[:-1])
+            assert db.stats().memory_usage < 1.25 * limit
+
+
 def test_health_and_metrics_report_divergence(cluster, monkeypatch):
     pytest.importorskip("prometheus_client")
     db = cluster.nodes["n1"]

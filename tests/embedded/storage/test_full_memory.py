@@ -186,6 +186,24 @@ def test_concurrent_writers_all_get_the_memory_that_one_of_them_recovers():
             run(db.create_collection("small"), db.create_collection("large"))
 
 
+@pytest.mark.slow
+def test_memory_of_documents_deleted_during_defragmentation_serves_other_sizes():
+    def run(small, medium, large):
+        small.put_many((str(n), {"data": bytes(100)}) for n in range(30_000))
+        fill(medium, lambda _: {"data": bytes(30_000)})
+        small.delete_many(map(str, range(0, len(small), 3)))
+        ids = [str(n) for n in range(len(medium) - 1) if n % 10]
+        document = {"data": bytes(100_000)}
+        run_threads(lambda n: large.put("0", document) if n else medium.delete_many(ids), 2)
+        for n in range(len(ids) // 4):
+            large.put(str(n), document)
+        assert len(large) > 50
+
+    for _ in range(40):
+        with velocity.open(max_memory=8 * LIMIT) as db:
+            run(*map(db.create_collection, ("small", "medium", "large")))
+
+
 @pytest.mark.parametrize("sync_writes", [False, True])
 def test_memory_of_deleted_documents_serves_an_index(tmp_path, sync_writes):
     with velocity.open(tmp_path, max_memory=LIMIT, sync_writes=sync_writes) as db:

@@ -106,7 +106,7 @@ struct vel_engine {
     uint64_t expiry_charged;  /* bytes of the expiry heap charged to the slab's budget */
     vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */
     uint64_t column_memory;   /* bytes of cached columns; read relaxed */
-    uint64_t idle_memory;     /* unused slab bytes after the last defragmentation; read relaxed */
+    uint64_t idle_memory;     /* slab bytes that defragmentation cannot recover; read relaxed */
     vel_cache cache;
     vel_buffer scratch;       /* merged bodies and cold records of the batch being planned */
     vel_undo *undo;

@@ -83,6 +83,8 @@ void slab_release(slab_mapping *m);
 /* Release the spare mappings of large blocks, unless such a block was allocated or freed since the
  * last call. */
 void slab_trim(vel_slab *s);
+/* Release one spare mapping or region. Returns false if there is none. */
+bool slab_spare_drop(vel_slab *s);
 /* The usable size of a block: that of its class. */
 uint64_t slab_block_size(const vel_slab *s, vel_ref ref);
 /* The result of slab_block_size for a block of `size` bytes. Allocates nothing. */
@@ -110,6 +112,8 @@ void slab_spare_add(vel_slab *s, uint8_t *base);
 
 /* --- slab_defragment.c: free blocks hold memory while used blocks follow them ----------------- */
 
+/* Bytes of the free blocks of all classes. Cost: linear in the number of regions. */
+uint64_t slab_free_bytes(const vel_slab *s);
 /* Release the free blocks at the end of each class, and order the free lists so that the lowest
  * blocks are reused first. Returns false if out of memory. */
 bool slab_sort(vel_slab *s);

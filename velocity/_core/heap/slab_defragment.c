@@ -55,6 +55,16 @@ static void region_sort(vel_slab *s, uint32_t number, uint64_t *unused, uint64_t
     slab_partial_push(s, c, number);
 }
 
+uint64_t slab_free_bytes(const vel_slab *s) {
+    uint64_t bytes = 0;
+    for (uint64_t number = 1; number <= s->p->numbers_high; number++) {
+        const region *r = &s->p->regions[number];
+        if (s->bases[number] && r->class < CLASS_COUNT)
+            bytes += (uint64_t)(r->opened - r->used) * s->p->classes[r->class].size;
+    }
+    return bytes;
+}
+
 bool slab_sort(vel_slab *s) {
     struct slab_private *p = s->p;
     uint64_t left[CLASS_COUNT] = {0}, *unused = malloc(BLOCKS_MAX / 8);

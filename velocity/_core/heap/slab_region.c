@@ -104,13 +104,19 @@ static uint32_t spare_take(vel_slab *s, bool huge) {
     return 0;
 }
 
+bool slab_spare_drop(vel_slab *s) {
+    if (slab_large_spare_drop(s)) return true;
+    if (!s->p->spare_count) return false;
+    region_unmap(s, spare_remove(s, s->p->spare_count - 1));
+    return true;
+}
+
 /* Spares are released to stay within the budget. */
 vel_status slab_memory_take(vel_slab *s, uint64_t bytes) {
     while (s->budget && s->memory + s->charged + bytes > s->budget) {
-        if (slab_large_spare_drop(s)) continue;
-        if (!s->p->spare_count && (s->soft || s->overdraws)) break;
-        if (!s->p->spare_count) return VEL_E_MEMORY_LIMIT;
-        region_unmap(s, spare_remove(s, s->p->spare_count - 1));
+        if (slab_spare_drop(s)) continue;
+        if (s->soft || s->overdraws) break;
+        return VEL_E_MEMORY_LIMIT;
     }
     slab_memory_add(s, (int64_t)bytes);
     return VEL_OK;

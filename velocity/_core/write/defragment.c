@@ -3,6 +3,7 @@
 
 #include "db/block.h"
 #include "index/index.h"
+#include "keydir/evict.h"
 #include "keydir/prune.h"
 #include "write/undo.h"
 
@@ -67,9 +68,13 @@ static bool sort_free_blocks(vel_engine *e) {
     return slab_sort(&e->slab);
 }
 
-static void release_moved(vel_engine *e) {
+/* Release what the pass has freed, and record how much memory another pass would not recover.
+ * raced: other threads have written meanwhile, so the remaining free blocks may be new. */
+static void release_moved(vel_engine *e, bool raced) {
     sort_free_blocks(e);
-    atomic_set_relaxed(&e->idle_memory, e->slab.memory - e->slab.used);
+    while (slab_spare_drop(&e->slab)) {}
+    uint64_t recoverable = raced ? slab_free_bytes(&e->slab) : 0;
+    atomic_set_relaxed(&e->idle_memory, e->slab.memory - e->slab.used - recoverable);
 }
 
 bool defragment_is_due(const vel_engine *e) {
@@ -85,19 +90,23 @@ bool defragment(vel_engine *e, uint64_t turnover) {
     atomic_set_relaxed(&e->idle_memory, idle < least ? idle : least);
     if (!defragment_is_due(e) || !sort_free_blocks(e)) return false;
     move_all(e);
-    release_moved(e);
+    release_moved(e, false);
     return true;
 }
 
 void defragment_waiting(vel_engine *e) {
     pthread_mutex_lock(&e->defragment_lock);
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t live = evict_memory_used(e);
+    pthread_mutex_unlock(&e->commit_lock);
     engine_undo_collect(e);
     pthread_mutex_lock(&e->commit_lock);
+    while (slab_spare_drop(&e->slab)) {}  /* they alone must not cause a pass */
     if (defragment(e, 0)) {
         pthread_mutex_unlock(&e->commit_lock);
         engine_collect(e);
         pthread_mutex_lock(&e->commit_lock);
-        release_moved(e);
+        release_moved(e, evict_memory_used(e) != live);
     }
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&e->defragment_lock);
