@@ -32,6 +32,8 @@ asan)
     # handle SIGSEGV, because a test expects that signal.
     export PYTHONMALLOC=malloc
     export ASAN_OPTIONS=detect_leaks=1:handle_segv=0:log_path=$copy/report:log_exe_name=1
+    # Before GCC 14, the runtime can misread glibc's thread-local blocks and crash in the leak check.
+    ASAN_OPTIONS+=:intercept_tls_get_addr=0
     export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
     export LSAN_OPTIONS=print_suppressions=0:suppressions=$root/tools/lsan.supp
     ;;
