@@ -30,6 +30,7 @@ typedef struct {
     vel_buffer cold;          /* a record that was not read ahead */
     index_keys keys;
     bulk_load entries;
+    uint64_t documents;       /* the collection's size, less the inserts not yet caught up with */
     vel_error *error;
 } grower;
 
@@ -102,6 +103,16 @@ static vel_status cover(grower *g, uint64_t end) {
     return status;
 }
 
+/* Account for a step. Returns whether it has caught up with the writers' inserts. A build that
+ * yielded regardless would take time exponential in the number of inserts per step. */
+static bool keeps_pace(grower *g) {
+    engine_requires_lock(g->e);
+    uint64_t documents = g->ix->collection->documents;
+    bool behind = g->ix->covered && documents > g->documents + STEP_DOCUMENTS;
+    g->documents = behind ? g->documents + STEP_DOCUMENTS : documents;
+    return !behind;
+}
+
 /* Cover more of the documents with tags below `end`. Sets *reached when all are covered. */
 static vel_status step(grower *g, uint64_t end, bool *reached) {
     vel_engine *e = g->e;
@@ -109,13 +120,14 @@ static vel_status step(grower *g, uint64_t end, bool *reached) {
     pthread_mutex_lock(&e->commit_lock);
     uint64_t next = ix->covered + 1 + STEP_DOCUMENTS * TABLE_TAGS / (ix->collection->documents + 1);
     *reached = next >= end;
+    bool yields = keeps_pace(g);
     vel_status status = index_build_status(e, ix);
     if (!status) status = cover(g, *reached ? end : next);
     checkpoint_relieve_stall(e);
     evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
-    if (atomic_get_relaxed(&e->has_cold)) background_yield();
+    if (yields && atomic_get_relaxed(&e->has_cold)) background_yield();
     return status;
 }
 
