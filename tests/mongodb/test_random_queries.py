@@ -128,4 +128,5 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, tally):
     assert tally["filters"] > 0.8 * CASES, tally
     assert tally["selective"] > 0.2 * tally["filters"], tally
     assert tally["exact"] > 0.55 * tally["filters"], tally
-    assert tally["grouped by MongoDB"] > 0.4 * tally["groups"] > 0, tally
+    # Across seeds, this share has a mean of 0.45 and a standard deviation of 0.05.
+    assert tally["grouped by MongoDB"] > 0.25 * tally["groups"] > 0, tally
