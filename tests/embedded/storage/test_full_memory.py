@@ -218,16 +218,18 @@ def test_memory_of_deleted_documents_serves_an_index(tmp_path, sync_writes):
 
 
 def test_an_index_gets_the_memory_of_both_cached_columns_and_deleted_documents():
-    with velocity.open(max_memory=8 * LIMIT) as db:
+    # Each size stays below 4 MiB. Beyond that, a background thread preallocates 2 MiB regions,
+    # and its timing would decide whether the column fits.
+    with velocity.open(max_memory=4 * LIMIT) as db:
         users, files = db.create_collection("users"), db.create_collection("files")
-        users.put_many((str(n), {"n": n, "name": f"{n:<250}"}) for n in range(20_000))
-        while db.stats().memory_usage < 6.5 * LIMIT:
-            files.put_many([(str(len(files) + n), {"data": bytes(1000)}) for n in range(100)])
+        users.put_many((str(n), {"n": n, "name": f"{n:<250}"}) for n in range(10_000))
+        files.put_many((str(n), {"data": bytes(1000)}) for n in range(3000))
         thin_out(files)
         for _ in range(3):
             assert users.count({"n": {"$gte": 0}}) == len(users)
-        assert db.stats().extra["column_memory"]
+        assert db.stats().extra["column_memory"] > 9 * len(users)
         users.create_index("name")
+        assert db.stats().extra["column_memory"] == 0
         assert users.find_one({"name": f"{7:<250}"}).id == "7"
 
 
