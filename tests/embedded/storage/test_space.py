@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import random
 import time
+from contextlib import ExitStack
 from functools import partial
 
 import pytest
 
 import velocity
 from support.pauses import paused
+from support.threads import running
 from support.waiting import attempts, eventually, wait_until_set
 
 pytestmark = pytest.mark.needs("directory", "unshared")
@@ -98,6 +100,20 @@ def test_compact_compresses_a_log_without_garbage(durable, small_segments):
     assert db.compact() == 0 and segments(durable) == files
     users = durable.reopen()["users"]
     assert {id: users[id].fields for id in expected} == expected
+
+
+def test_compact_leaves_the_segments_written_after_it_began(durable, small_segments):
+    """Otherwise continuous writes could keep it from returning."""
+    db = durable.open()
+    users = db.create_collection("users")
+    users.put_many((f"old{n}", fields(n, 0)) for n in range(100))
+    db.flush()
+    with ExitStack() as threads, paused("compaction") as compacting:
+        threads.enter_context(running(db.compact))
+        wait_until_set(compacting)
+        for first in range(0, 2000, 100):
+            users.put_many((f"u{n}", fields(n, 0)) for n in range(first, first + 100))
+    assert db.compact() > 0.4 * db.stats().live_bytes
 
 
 def test_compact_keeps_the_changes_that_a_stream_has_not_read(durable, small_segments):

@@ -53,6 +53,7 @@ typedef struct {
     uint32_t ops;                 /* operations in the output */
     uint64_t next;                /* address after the output's last operation */
     uint32_t first, last;         /* the inputs are the list positions [first, last) */
+    uint64_t last_seq;            /* log.seq at the start; see compact_pass */
     int64_t started_stamp;
     uint64_t stamp_steps;         /* stamps.steps when the output was started */
     vel_buffer input;
@@ -331,10 +332,11 @@ static vel_status compact_pass(compaction *k) {
         if (k->started_stamp > passed) k->started_stamp = passed;
         k->stamp_steps = e->stamps.steps;
         compaction_hold(&k->picker);
-        uint32_t count = e->log.count;
-        uint32_t end = position < count ? compaction_inputs_end(&k->picker, position) : count;
+        /* Writers may add segments faster than they are rewritten, so leave the newer ones. */
+        bool done = position >= e->log.count || e->log.list[position]->base_seq > k->last_seq + 1;
+        uint32_t end = done ? position : compaction_inputs_end(&k->picker, position);
         pthread_mutex_unlock(&e->commit_lock);
-        if (position >= count) break;
+        if (done) break;
         if (end == position) {
             position++;
             continue;
@@ -453,6 +455,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     pthread_mutex_lock(&e->catalog_lock);
     k.picker.pass = e->compaction_count + 1;
     if (for_garbage) background_notify_pass(e, PASS_BEGINS);
+    k.last_seq = atomic_get_acquire(&e->log.seq);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = compact_pass(&k);
