@@ -1,11 +1,13 @@
 """The core checks the limits of the running call, and they belong to one thread or task."""
 
 import asyncio
+import errno
 import random
 
 import pytest
 
 import velocity
+from support.faults import fault
 from support.threads import run_threads
 from support.waiting import run_async
 from velocity import MemoryLimitError, QueryTimeoutError
@@ -53,6 +55,14 @@ def cancelled():
 def test_the_work_of_a_cancelled_call_stops(items, name):
     with pytest.raises(QueryTimeoutError, match="cancelled"), cancelled():
         CALLS[name](items)
+
+
+def test_a_cancelled_pipeline_stops_before_it_finds_a_row(tmp_path):
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        db.create_collection("items").put_many((str(n), {}) for n in range(1000))
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        with pytest.raises(QueryTimeoutError), fault("read", errno.EIO), cancelled():
+            db["items"].distinct("inner.m")
 
 
 def test_the_last_step_of_a_sort_is_interrupted(items):

@@ -1,6 +1,7 @@
 /* pipeline_scan.c: see pipeline_scan.h. */
 #include "query/pipeline_scan.h"
 
+#include "base/limits.h"
 #include "keydir/read.h"
 #include "query/column_filter.h"
 #include "scan/memory_scan.h"
@@ -88,7 +89,8 @@ static vel_status read_table(vel_engine *e, vel_collection *c, vel_pipeline_scan
     r->scan = s;
     r->count = 0;
     for (int i = 0; i < TABLE_CHUNKS && !status && !s->walk.done && !s->declined.size; i++)
-        status = engine_visit_next(e, c, &s->walk, read_record, r, s->error);
+        if (!(status = limits_check()))
+            status = engine_visit_next(e, c, &s->walk, read_record, r, s->error);
     if (!status) status = flush(r);
     free(r);
     return status;
@@ -192,6 +194,7 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_pipeline_sca
 
 vel_status pipeline_scan_next(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
                               vel_error *error) {
+    if (limits_check()) return VEL_E_STOPPED;
     s->error = error;
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
     if (status != VEL_NOT_FOUND) {
