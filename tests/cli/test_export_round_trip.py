@@ -11,6 +11,7 @@ import pytest
 
 import velocity
 from velocity.py.cli import main
+from velocity.py.cli.formats.selection import Selection
 
 FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", '=a,"b";c']
 PADDED = [" =1+1", "\t=1+1", "\n=1+1", "\u00a0@x"]  # values only: import trims column names
@@ -90,3 +91,13 @@ def test_a_default_is_literal():
 def test_a_malformed_schema_line(changes, capsys):
     assert import_line(**changes) == 2
     assert "line 1" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("count", [0, 1, 3000])
+def test_an_export_does_not_follow_a_writer_of_ascending_ids(count):
+    with velocity.open() as db:
+        events, ids = db.create_collection("events"), [f"{n:05}" for n in range(count)]
+        events.put_many((id, {}) for id in ids)
+        for id, document in zip(ids, Selection(events, {}, "_id").documents(), strict=True):
+            assert document.id == id
+            events.put(f"later{id}", {})

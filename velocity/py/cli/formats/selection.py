@@ -37,7 +37,10 @@ class Selection:
     def documents(self) -> Iterator[Document]:
         """Yield the documents in id order."""
         if not self._filter:
-            yield from self.collection.scan()
+            # Without an end, the scan would follow a writer of ascending ids for ever.
+            for last in list(self.collection.scan(reverse=True, limit=1)):
+                yield from self.collection.scan(end=last.id)
+                yield last
             return
         with self.collection.cursor(self._filter, sort=ID) as cursor:
             yield from cursor
