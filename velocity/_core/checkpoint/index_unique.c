@@ -4,14 +4,21 @@
 #include "db/engine.h"
 #include "db/wake.h"
 #include "index/index_list.h"
+#include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
 #include "write/apply.h"
 
+#define STEP_ENTRIES 1024u   /* entries read per acquisition of commit_lock, without writers */
+#define CATCH_UP_MAX 32768u  /* further entries; limits the pause of writers */
+
 typedef struct {
     vel_engine *e;
     vel_index *ix;
-    vel_buffer cold;  /* buffer for a cold record */
+    vel_buffer cold;   /* buffer for a cold record */
+    uint64_t changes;  /* collection_changes at the last step */
+    uint64_t backlog;  /* entries that later steps must make up for */
+    uint64_t left;     /* entries that the step may still read; commit_lock is held unless 0 */
     vel_error *error;
 } search;
 
@@ -19,6 +26,30 @@ typedef struct {
     index_conflict *first, **last;
     size_t count;
 } conflicts;
+
+/* Take commit_lock, unless a step holds it. A step also makes up for the entries written since the
+ * last one. Otherwise writers could add entries ahead of the cursor faster than it advances. */
+static void begin_step(search *w) {
+    const vel_collection *c = w->ix->collection;
+    if (w->left) return;
+    pthread_mutex_lock(&w->e->commit_lock);
+    uint64_t written = collection_changes(c) - w->changes;
+    w->changes += written;
+    /* An overestimate, so that the cursor gains on the writers. */
+    w->backlog += written * (2 + w->ix->tree.count / (c->documents + 1));
+    uint64_t more = w->backlog < CATCH_UP_MAX ? w->backlog : CATCH_UP_MAX;
+    w->backlog -= more;
+    w->left = STEP_ENTRIES + more;
+}
+
+/* Account for entries read, and end the step when it has none left. */
+static void advance_step(search *w, uint64_t entries) {
+    if (!w->left) return;
+    w->left -= entries < w->left ? entries : w->left;
+    if (w->left) return;
+    pthread_mutex_unlock(&w->e->commit_lock);
+    background_yield();
+}
 
 /* Append the id of an unexpired document with this hash to *ids. Returns VEL_END if there is none.
  * Requires: commit_lock. */
@@ -58,7 +89,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
     vel_buffer ids = {0};
     size_t split = 0;
     memcpy(entry, key, size);
-    pthread_mutex_lock(&w->e->commit_lock);
+    begin_step(w);
     vel_status status = index_build_status(w->e, w->ix);
     uint64_t hashes[2] = {a, b};
     for (int i = 0; i < 2 && !status; i++) {
@@ -71,7 +102,7 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
                          ? live_id(w, hashes[i], now, &ids) : VEL_END;
         if (!i) *first_live = !status;
     }
-    pthread_mutex_unlock(&w->e->commit_lock);
+    advance_step(w, INDEX_SLICE);  /* reading the documents costs about as much */
     if (!status) {
         status = index_conflict_make(key, size, ids.data, split, ids.data + split,
                                      ids.size - split, found->last);
@@ -90,9 +121,12 @@ static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t
     vel_status status;
     while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
         if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
-        if ((status = index_fault_in_next(w->e, cursor, false, w->error)) < 0) break;
-        background_yield();
+        begin_step(w);
+        evict_if_needed(w->e);
+        if ((status = index_fault_in_next(w->e, cursor, true, w->error)) < 0) break;
+        advance_step(w, 1);
     }
+    advance_step(w, *count);
     return status;
 }
 
@@ -107,6 +141,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
     size_t count;
     vel_status status;
     int64_t now = engine_now(w->e);
+    w->changes = collection_changes(w->ix->collection);
     index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
     while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
         const uint8_t *at = keys.data;
@@ -123,6 +158,7 @@ static vel_status find_conflicts(search *w, conflicts *found) {
         keys.size = 0;
         if (status || found->count == INDEX_CONFLICTS_MAX) break;
     }
+    advance_step(w, w->left);
     buffer_free(&keys);
     return status;
 }

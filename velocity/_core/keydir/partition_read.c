@@ -54,25 +54,27 @@ vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, boo
 }
 
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
-                          uint64_t *end, vel_error *error) {
+                          bool yields, uint64_t *end, vel_error *error) {
     uint64_t documents = collection_count(c), from = cursor >> 32;
     uint64_t target = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
-    bool evicts = engine_evicts_tables(e);
+    bool evicts = engine_evicts_tables(e), locks = evicts || atomic_get_acquire(&c->partitions);
     vel_status status = VEL_OK;
-    if (evicts) pthread_mutex_lock(&e->commit_lock);
+    if (locks) pthread_mutex_lock(&e->commit_lock);
     if (evicts) evict_if_needed(e);
     atomic_add_relaxed(&c->partition_pins, 1);
-    if (evicts) pthread_mutex_unlock(&e->commit_lock);
-    *end = atomic_get_acquire(&c->partitions) ? from : TABLE_TAGS;
+    *end = locks && c->partitions ? from : TABLE_TAGS;
     while (!status && *end <= target && *end < TABLE_TAGS) {
-        if (*end > from) background_yield();
-        pthread_mutex_lock(&e->commit_lock);
+        if (yields && *end > from) {
+            pthread_mutex_unlock(&e->commit_lock);
+            background_yield();
+            pthread_mutex_lock(&e->commit_lock);
+        }
         status = engine_usable(e);
         if (c->dropped) *end = TABLE_TAGS;
         else if (!status) status = partitions_fault_in_next(e, c, end, error);
-        pthread_mutex_unlock(&e->commit_lock);
         if (status == VEL_BUSY) status = VEL_OK;
     }
+    if (locks) pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
 

@@ -6,6 +6,7 @@
 #include "keydir/read.h"
 
 #define PREFETCH_RECORDS 16  /* prefetch distance */
+#define CATCH_UP_MAX 32768u  /* documents; limits the pause of writers, and the memory pinned */
 
 typedef struct {
     vel_engine *e;
@@ -33,17 +34,33 @@ vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, reco
     return status;
 }
 
+/* How many documents to add to the next slice: those inserted since the last one. Where each slice
+ * waits for commit_lock, a fixed size would take time exponential in the inserts per slice. */
+static size_t catch_up(const vel_engine *e, const vel_collection *c, vel_walk *walk) {
+    if (!engine_evicts_tables(e)) return 0;
+    uint64_t documents = collection_count(c);
+    if (!walk->documents || walk->documents > documents) walk->documents = documents;
+    uint64_t more = documents - walk->documents;
+    if (more > CATCH_UP_MAX) more = CATCH_UP_MAX;
+    walk->documents += more;
+    return more;
+}
+
 vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error) {
-    uint64_t *slots = malloc(TABLE_WALK_MIN * sizeof *slots);
+    size_t more = catch_up(e, c, walk);
+    uint64_t *slots = malloc((more + TABLE_WALK_MIN) * sizeof *slots);
     visitor v = {e, visit, context, error, {0}};
     if (!slots) return VEL_E_NOMEM;
     uint64_t end;
     size_t count = 0;
-    vel_status status = partitions_pin(e, c, walk->cursor, 0, &end, error);
+    vel_status status = partitions_pin(e, c, walk->cursor, more, false, &end, error);
     epoch_slot *slot = epoch_pin_take();
     if (!status) status = engine_readable(e, c);
-    if (!status) count = partitions_walk(c, &walk->cursor, end, slots, &walk->done);
+    while (!status) {
+        count += partitions_walk(c, &walk->cursor, end, slots + count, &walk->done);
+        if (count >= more || walk->cursor >> 32 >= end) break;
+    }
     partitions_unpin(c);
     size_t i = 0;
     for (; i < count && !status; i++) {

@@ -11,7 +11,11 @@
 /* Call `visit` for each unexpired record in the next slice of the hash table. Start with a zeroed
  * walk and call until it is done. The visitor runs pinned, and the record is valid only until it
  * returns. A status other than VEL_OK stops the call and is returned. Call without the GIL. */
-typedef struct { uint64_t cursor; bool done; } vel_walk;
+typedef struct {
+    uint64_t cursor;
+    uint64_t documents;  /* the collection size that the walk has caught up with; 0: any */
+    bool done;
+} vel_walk;
 typedef vel_status (*record_visit)(void *context, vel_engine *e, const uint8_t *record);
 vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error);
