@@ -4,6 +4,7 @@ Many of them leak Python objects then. Their stacks end in the interpreter, so a
 could not tell them from ours.
 """
 
+import gc
 from collections.abc import Callable
 from importlib.machinery import ExtensionFileLoader
 
@@ -17,6 +18,7 @@ def unwatched(method: Callable[..., object]) -> Callable[..., object]:
         process = ctypes.CDLL(None)
         if not hasattr(process, "__lsan_disable"):  # a child with its own LD_PRELOAD
             return method(loader, argument)
+        gc.collect()  # empties the free lists, whose objects were allocated while leaks counted
         process.__lsan_disable()
         try:
             return method(loader, argument)
