@@ -14,7 +14,7 @@ from velocity import UniqueError
 pytestmark = pytest.mark.slow
 
 COUNT = 60_000
-INSERTS_MAX = 2_000_000  # the calls finish after about 300,000
+INSERTS_MAX = 2_000_000  # the calls finish after about 500,000
 
 
 def insert_batch(events, first, size):
@@ -51,6 +51,11 @@ def beside_inserts(events, call, writers=2, batch=2000):
 @pytest.mark.parametrize("unique", [False, True])
 def test_index_build(events, unique):
     beside_inserts(events, lambda: events.create_index("key", unique=unique))
+    assert events.indexes[0].entries == len(events)
+
+
+def test_index_build_beside_writers_that_always_queue_for_the_lock(events):
+    beside_inserts(events, lambda: events.create_index("key"), writers=16, batch=1500)
     assert events.indexes[0].entries == len(events)
 
 

@@ -6,6 +6,7 @@
  *
  * Cold documents are read ahead without the lock, one slice at a time. A log address is never
  * reused, so a copy is valid as long as the hash table has its address. */
+#include "base/pace.h"
 #include "checkpoint/bulk_load.h"
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
@@ -18,7 +19,7 @@
 
 #define SLICE_DOCUMENTS 32768u            /* documents read ahead at a time */
 #define COPIED_MAX ((size_t)8 << 20)      /* bytes; further records are reread when indexed */
-#define STEP_DOCUMENTS 128u               /* documents indexed per acquisition of commit_lock */
+#define STEP_DOCUMENTS 128u               /* documents indexed per step, without writers */
 #define PREFETCH_AHEAD 8u                 /* prefetch distance */
 
 typedef struct {
@@ -30,7 +31,6 @@ typedef struct {
     vel_buffer cold;          /* a record that was not read ahead */
     index_keys keys;
     bulk_load entries;
-    uint64_t documents;       /* the collection's size, less the inserts not yet caught up with */
     vel_error *error;
 } grower;
 
@@ -103,31 +103,22 @@ static vel_status cover(grower *g, uint64_t end) {
     return status;
 }
 
-/* Account for a step. Returns whether it has caught up with the writers' inserts. A build that
- * yielded regardless would take time exponential in the number of inserts per step. */
-static bool keeps_pace(grower *g) {
-    engine_requires_lock(g->e);
-    uint64_t documents = g->ix->collection->documents;
-    bool behind = g->ix->covered && documents > g->documents + STEP_DOCUMENTS;
-    g->documents = behind ? g->documents + STEP_DOCUMENTS : documents;
-    return !behind;
-}
-
 /* Cover more of the documents with tags below `end`. Sets *reached when all are covered. */
-static vel_status step(grower *g, uint64_t end, bool *reached) {
+static vel_status step(grower *g, vel_pace *pace, uint64_t end, bool *reached) {
     vel_engine *e = g->e;
     vel_index *ix = g->ix;
     pthread_mutex_lock(&e->commit_lock);
-    uint64_t next = ix->covered + 1 + STEP_DOCUMENTS * TABLE_TAGS / (ix->collection->documents + 1);
+    uint64_t documents = ix->collection->documents;
+    uint64_t count = STEP_DOCUMENTS + pace_catch_up(pace, documents, PACE_GAIN);
+    uint64_t next = ix->covered + 1 + count * TABLE_TAGS / (documents + 1);
     *reached = next >= end;
-    bool yields = keeps_pace(g);
     vel_status status = index_build_status(e, ix);
     if (!status) status = cover(g, *reached ? end : next);
     checkpoint_relieve_stall(e);
     evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);
     if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
-    if (yields && atomic_get_relaxed(&e->has_cold)) background_yield();
+    if (atomic_get_relaxed(&e->has_cold)) background_yield();
     return status;
 }
 
@@ -138,8 +129,10 @@ vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error) {
     while (!status && !g.log_scan.done) {
         g.records.size = g.addresses.size = 0;
         status = log_scan_next(&g.log_scan, SLICE_DOCUMENTS, copy_cold, &g);
+        /* Making up for the inserts during the read-ahead would pause a light writer. */
+        vel_pace pace = {.writes = collection_count(ix->collection)};
         for (bool reached = false; !status && !reached;)
-            status = step(&g, log_scan_reached(&g.log_scan), &reached);
+            status = step(&g, &pace, log_scan_reached(&g.log_scan), &reached);
     }
     log_scan_close(&g.log_scan);
     buffer_free(&g.records);

@@ -1,6 +1,7 @@
 /* index_unique.c: searches a newly built unique index for duplicate keys. See index_build.h. */
 #include "checkpoint/index_build.h"
 #include "db/block.h"
+#include "base/pace.h"
 #include "db/engine.h"
 #include "db/wake.h"
 #include "index/index_list.h"
@@ -9,15 +10,13 @@
 #include "keydir/read.h"
 #include "write/apply.h"
 
-#define STEP_ENTRIES 1024u   /* entries read per acquisition of commit_lock, without writers */
-#define CATCH_UP_MAX 32768u  /* further entries; limits the pause of writers */
+#define STEP_ENTRIES 1024u  /* entries read per acquisition of commit_lock, without writers */
 
 typedef struct {
     vel_engine *e;
     vel_index *ix;
     vel_buffer cold;   /* buffer for a cold record */
-    uint64_t changes;  /* collection_changes at the last step */
-    uint64_t backlog;  /* entries that later steps must make up for */
+    vel_pace pace;
     uint64_t left;     /* entries that the step may still read; commit_lock is held unless 0 */
     vel_error *error;
 } search;
@@ -27,19 +26,13 @@ typedef struct {
     size_t count;
 } conflicts;
 
-/* Take commit_lock, unless a step holds it. A step also makes up for the entries written since the
- * last one. Otherwise writers could add entries ahead of the cursor faster than it advances. */
+/* Take commit_lock, unless a step holds it. */
 static void begin_step(search *w) {
     const vel_collection *c = w->ix->collection;
     if (w->left) return;
     pthread_mutex_lock(&w->e->commit_lock);
-    uint64_t written = collection_changes(c) - w->changes;
-    w->changes += written;
-    /* An overestimate, so that the cursor gains on the writers. */
-    w->backlog += written * (2 + w->ix->tree.count / (c->documents + 1));
-    uint64_t more = w->backlog < CATCH_UP_MAX ? w->backlog : CATCH_UP_MAX;
-    w->backlog -= more;
-    w->left = STEP_ENTRIES + more;
+    uint64_t gain = PACE_GAIN + w->ix->tree.count / (c->documents + 1);  /* + entries per write */
+    w->left = STEP_ENTRIES + pace_catch_up(&w->pace, collection_changes(c), gain);
 }
 
 /* Account for entries read, and end the step when it has none left. */
@@ -141,7 +134,6 @@ static vel_status find_conflicts(search *w, conflicts *found) {
     size_t count;
     vel_status status;
     int64_t now = engine_now(w->e);
-    w->changes = collection_changes(w->ix->collection);
     index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
     while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
         const uint8_t *at = keys.data;

@@ -100,9 +100,9 @@ vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, boo
                             block_visit visit, void *context, vel_error *error);
 /* Fault in and pin about `count` or more documents, starting at a table_walk cursor: all whose tags
  * are below *end. They stay resident until partitions_unpin, which must be called even after a
- * failure. yields: release commit_lock between slices. Returns VEL_OK or VEL_E_*. */
+ * failure. Returns VEL_OK or VEL_E_*. */
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
-                          bool yields, uint64_t *end, vel_error *error);
+                          uint64_t *end, vel_error *error);
 VEL_INLINE void partitions_unpin(vel_collection *c) {
     __atomic_sub_fetch(&c->partition_pins, 1, __ATOMIC_RELEASE);
 }

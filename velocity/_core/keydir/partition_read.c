@@ -1,6 +1,7 @@
 /* partition_read.c: reads hash tables during concurrent fault-in and eviction. See partition.h. */
 #include "keydir/partition.h"
 
+#include "base/pace.h"
 #include "db/wake.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
@@ -53,21 +54,30 @@ vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, boo
     return status;
 }
 
+/* How many further tags to fault in before yielding to the writers. */
+static uint64_t catch_up_tags(const vel_collection *c, vel_pace *pace) {
+    uint64_t documents = collection_count(c);
+    return pace_catch_up(pace, documents, PACE_GAIN) * TABLE_TAGS / (documents + 1);
+}
+
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
-                          bool yields, uint64_t *end, vel_error *error) {
+                          uint64_t *end, vel_error *error) {
     uint64_t documents = collection_count(c), from = cursor >> 32;
     uint64_t target = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
     bool evicts = engine_evicts_tables(e), locks = evicts || atomic_get_acquire(&c->partitions);
     vel_status status = VEL_OK;
+    vel_pace pace = {.writes = documents};
     if (locks) pthread_mutex_lock(&e->commit_lock);
     if (evicts) evict_if_needed(e);
     atomic_add_relaxed(&c->partition_pins, 1);
     *end = locks && c->partitions ? from : TABLE_TAGS;
+    uint64_t step_end = from + catch_up_tags(c, &pace);
     while (!status && *end <= target && *end < TABLE_TAGS) {
-        if (yields && *end > from) {
+        if (*end > step_end) {
             pthread_mutex_unlock(&e->commit_lock);
             background_yield();
             pthread_mutex_lock(&e->commit_lock);
+            step_end = *end + catch_up_tags(c, &pace);
         }
         status = engine_usable(e);
         if (c->dropped) *end = TABLE_TAGS;

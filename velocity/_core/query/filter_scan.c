@@ -65,7 +65,7 @@ vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_e
         status = limits_check();
         if (!status) status = engine_visit_next(e, c, &s->walk, scan_record, s, error);
         /* Catching up with inserts would multiply the memory of a scan with many matches. */
-        if (s->unsure.size + s->found.size >= SCAN_BYTES) s->walk.documents = 0;
+        if (s->unsure.size + s->found.size >= SCAN_BYTES) s->walk.pace = (vel_pace){0};
         if (s->unsure.size || s->found.size >= (s->headers ? 1 : SCAN_BYTES)) break;
     }
     if (status == VEL_END) {

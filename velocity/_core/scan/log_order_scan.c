@@ -21,7 +21,7 @@ vel_status log_scan_open(vel_log_scan *s, vel_engine *e, vel_collection *c, bool
 static vel_status pin_next_slice(vel_log_scan *s, size_t count) {
     if (s->held) partitions_unpin(s->c);
     s->held = true;
-    return partitions_pin(s->e, s->c, s->cursor, count, true, &s->end, s->error);
+    return partitions_pin(s->e, s->c, s->cursor, count, &s->end, s->error);
 }
 
 static bool slice_has_more(const vel_log_scan *s) { return log_scan_reached(s) < s->end; }

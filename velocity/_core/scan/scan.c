@@ -6,7 +6,6 @@
 #include "keydir/read.h"
 
 #define PREFETCH_RECORDS 16  /* prefetch distance */
-#define CATCH_UP_MAX 32768u  /* documents; limits the pause of writers, and the memory pinned */
 
 typedef struct {
     vel_engine *e;
@@ -34,27 +33,15 @@ vel_status engine_visit_tag(vel_engine *e, vel_collection *c, uint64_t tag, reco
     return status;
 }
 
-/* How many documents to add to the next slice: those inserted since the last one. Where each slice
- * waits for commit_lock, a fixed size would take time exponential in the inserts per slice. */
-static size_t catch_up(const vel_engine *e, const vel_collection *c, vel_walk *walk) {
-    if (!engine_evicts_tables(e)) return 0;
-    uint64_t documents = collection_count(c);
-    if (!walk->documents || walk->documents > documents) walk->documents = documents;
-    uint64_t more = documents - walk->documents;
-    if (more > CATCH_UP_MAX) more = CATCH_UP_MAX;
-    walk->documents += more;
-    return more;
-}
-
 vel_status engine_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, record_visit visit,
                              void *context, vel_error *error) {
-    size_t more = catch_up(e, c, walk);
+    size_t more = engine_evicts_tables(e) ? pace_catch_up(&walk->pace, collection_count(c), 1) : 0;
     uint64_t *slots = malloc((more + TABLE_WALK_MIN) * sizeof *slots);
     visitor v = {e, visit, context, error, {0}};
     if (!slots) return VEL_E_NOMEM;
     uint64_t end;
     size_t count = 0;
-    vel_status status = partitions_pin(e, c, walk->cursor, more, false, &end, error);
+    vel_status status = partitions_pin(e, c, walk->cursor, more, &end, error);
     epoch_slot *slot = epoch_pin_take();
     if (!status) status = engine_readable(e, c);
     while (!status) {

@@ -6,6 +6,7 @@
 #ifndef VEL_SCAN_H
 #define VEL_SCAN_H
 
+#include "base/pace.h"
 #include "db/engine.h"
 
 /* Call `visit` for each unexpired record in the next slice of the hash table. Start with a zeroed
@@ -13,7 +14,7 @@
  * returns. A status other than VEL_OK stops the call and is returned. Call without the GIL. */
 typedef struct {
     uint64_t cursor;
-    uint64_t documents;  /* the collection size that the walk has caught up with; 0: any */
+    vel_pace pace;
     bool done;
 } vel_walk;
 typedef vel_status (*record_visit)(void *context, vel_engine *e, const uint8_t *record);
