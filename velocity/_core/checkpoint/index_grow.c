@@ -20,6 +20,7 @@
 #define SLICE_DOCUMENTS 32768u            /* documents read ahead at a time */
 #define COPIED_MAX ((size_t)8 << 20)      /* bytes; further records are reread when indexed */
 #define STEP_DOCUMENTS 128u               /* documents indexed per step, without writers */
+#define STEP_BYTES ((size_t)8 << 20)      /* of records and entries; ends a step early */
 #define PREFETCH_AHEAD 8u                 /* prefetch distance */
 
 typedef struct {
@@ -31,6 +32,7 @@ typedef struct {
     vel_buffer cold;          /* a record that was not read ahead */
     index_keys keys;
     bulk_load entries;
+    size_t step_bytes;        /* size of the records and entries of this step */
     vel_error *error;
 } grower;
 
@@ -68,6 +70,7 @@ static vel_status add_document(grower *g, uint64_t slot) {
     vel_status status = find_record(g, slab_at(&g->e->slab, table_slot_ref(slot)), &record);
     if (status) return status;
     record_read(record, &r);
+    g->step_bytes += record_size(record);
     status = index_keys_of(g->ix, r.body, r.body_size, &g->keys, g->error);
     if (status) return index_name_document(status, record, g->error);
     return bulk_load_add(&g->entries, g->ix, &g->keys, engine_hash(g->e, r.id, r.id_size));
@@ -98,6 +101,7 @@ static vel_status cover(grower *g, uint64_t end) {
             status = add_document(g, slots[i]);
         }
     }
+    g->step_bytes += bulk_load_size(&g->entries);
     if (!status) status = bulk_load_insert(&g->entries, ix);
     if (!status) ix->covered = end;
     return status;
@@ -110,10 +114,15 @@ static vel_status step(grower *g, vel_pace *pace, uint64_t end, bool *reached) {
     pthread_mutex_lock(&e->commit_lock);
     uint64_t documents = ix->collection->documents;
     uint64_t count = STEP_DOCUMENTS + pace_catch_up(pace, documents, PACE_GAIN);
-    uint64_t next = ix->covered + 1 + count * TABLE_TAGS / (documents + 1);
-    *reached = next >= end;
+    uint64_t tags = 1 + STEP_DOCUMENTS * TABLE_TAGS / (documents + 1);
     vel_status status = index_build_status(e, ix);
-    if (!status) status = cover(g, *reached ? end : next);
+    g->step_bytes = 0;
+    while (!status && !*reached && count >= STEP_DOCUMENTS && g->step_bytes < STEP_BYTES) {
+        *reached = ix->covered + tags >= end;
+        status = cover(g, *reached ? end : ix->covered + tags);
+        count -= STEP_DOCUMENTS;
+    }
+    pace->backlog += count;
     checkpoint_relieve_stall(e);
     evict_if_needed(e);
     pthread_mutex_unlock(&e->commit_lock);

@@ -1,7 +1,7 @@
 /* index_unique.c: searches a newly built unique index for duplicate keys. See index_build.h. */
 #include "checkpoint/index_build.h"
-#include "db/block.h"
 #include "base/pace.h"
+#include "db/block.h"
 #include "db/engine.h"
 #include "db/wake.h"
 #include "index/index_list.h"
