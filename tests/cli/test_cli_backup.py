@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import threading
 
 import pytest
 
 import velocity
+from support.threads import running
 from support.waiting import DEADLINE
 from velocity.py.cli import main
 
@@ -53,6 +55,24 @@ def test_backup_and_restore(filled, tmp_path):
     code, _, err = filled("restore", "mon", "-d", "third")
     assert (code, err.count("\n")) == (1, 1) and "truncated" in err
     assert filled("verify", "-d", "mon")[0] == 1
+
+
+def test_full_backup_counts_a_concurrently_updated_document_once(run, tmp_path):
+    done = threading.Event()
+
+    def update():
+        while not done.is_set():
+            users.put_many((str(n), {}) for n in range(10))
+
+    with velocity.open(tmp_path / "data", share=True) as db:
+        users = db.create_collection("users")
+        users.put_many((str(n), {}) for n in range(50_000))
+        with running(update):
+            try:
+                _, out, err = run("backup", "mon", "-d", "data")
+            finally:
+                done.set()
+    assert out.startswith("mon: 50,000 documents, "), err
 
 
 def test_repair(filled, tmp_path):

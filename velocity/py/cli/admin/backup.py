@@ -62,11 +62,11 @@ def run_backup(options: argparse.Namespace) -> int:
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
-    unit = "documents" if report.full else "changes"
+    unit, count = ("documents", report.documents) if report.full else ("changes", report.changes)
     print_result(
         options,
-        {"file": options.file, unit: report.changes, "size": report.size},
-        f"{options.file}: {counted(report.changes, unit)}, {human_size(report.size)}",
+        {"file": options.file, unit: count, "size": report.size},
+        f"{options.file}: {counted(count, unit)}, {human_size(report.size)}",
     )
     return 0
 
