@@ -304,3 +304,29 @@ def test_export_includes_the_log(cluster, tmp_path):
     with velocity.open(tmp_path / "imported") as db:
         assert contents(db) == EXPECTED
         assert db["jobs"].consistency == "strong" and len(db["jobs"].indexes) == 1
+
+
+@pytest.mark.parametrize("behind", [["replicated"], ["eventual"], ["replicated", "eventual"]])
+def test_backup_applies_the_log_to_collections_that_follow_a_dropped_one(tmp_path, behind):
+    levels = {"dropped": "strong", "jobs": "strong", "users": "quorum", "logs": "eventual"}
+    with Cluster(tmp_path, 1, timeout=TIMEOUT) as cluster:
+        db = cluster.nodes["n1"]
+        for name, level in levels.items():
+            db.create_collection(name, consistency=level).put("early", {})
+        db.drop_collection("dropped")
+        cluster.stop("n1")
+        shutil.copytree(tmp_path / "n1", tmp_path / "early")
+        db = cluster.start("n1")
+        db["jobs"].put("late", {})
+        db["users"].delete("early")
+    for part in behind:
+        replace_directory(tmp_path / "early" / part, tmp_path / "n1" / part)
+    with velocity.open(tmp_path / "n1") as db:
+        db.backup(tmp_path / "backup")
+    velocity.restore(tmp_path / "backup", tmp_path / "restored")
+    with velocity.open(tmp_path / "restored") as db:
+        assert contents(db) == {
+            "jobs": {"early": {}, "late": {}},
+            "users": {},
+            "logs": {"early": {}},
+        }

@@ -20,6 +20,8 @@ from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import BackupReport, backup, open_backup
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.members import is_internal
+from velocity.py.cluster.state.last_write_wins import APPLIED
+from velocity.py.cluster.state.replica_backend import stage
 from velocity.py.config.settings import Config, path_setting
 from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
@@ -63,7 +65,11 @@ def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterato
         for name, engine in parts.items():
             refresh(engine)
             backup(engine, file)
-            restore(file, os.path.join(work, name))
+            target = os.path.join(work, name)
+            if name == "replicated":
+                retry_interrupted(os.rename, stage(file, target, APPLIED), target)
+            else:
+                restore(file, target)
             retry_interrupted(os.unlink, file)
         with open_stopped(work) as (log, state):
             replay(log, state)

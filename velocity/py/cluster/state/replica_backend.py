@@ -67,8 +67,8 @@ class ReplicaBackend(EmbeddedBackend):
         return ReplicaReader(self._history, collection, since, position, filter, make)
 
 
-def stage(backup: str, directory: str, marker_id: str) -> None:
-    """Build the replacement of a replica's directory from another replica's backup.
+def stage(backup: str, directory: str, marker_id: str) -> str:
+    """Build the replacement of a replica's directory from a replica's backup. Return its path.
 
     Unlike `restore`, this keeps the numbers of the collections, by which entries name them, and the
     documents that have expired by this machine's clock, which later entries may still change.
@@ -86,9 +86,11 @@ def stage(backup: str, directory: str, marker_id: str) -> None:
                 collections[number] = CollectionBase(engine, name)
             reader.load(engine, collections)
             meta = CollectionBase(engine, REPLICA_META)
-            meta.update(marker_id, {"first": None})  # the history of changes begins after this
+            if marker_id in meta:  # else the node was killed during its first start
+                meta.update(marker_id, {"first": None})  # the history of changes begins after this
     finally:
         engine.close()
+    return staging
 
 
 def swap(directory: str) -> None:
