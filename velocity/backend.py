@@ -5,10 +5,10 @@ from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, 
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Access, Call, Method, Target
 from velocity.py.api.registry import ConnectOptions, register_backend
-from velocity.py.backends.storage.backend import StorageAdmin, StorageBackend
-from velocity.py.backends.storage.handle import StorageCollection
-from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.records.index_info import IndexDefinition
+from velocity.py.storage.backend import StorageAdmin, StorageBackend
+from velocity.py.storage.handle import StorageCollection
+from velocity.py.storage.primitives import CatalogEntry, Change, Record
 
 __all__ = [
     "METHODS",

@@ -12,10 +12,10 @@ from support.mongodb import TIMEOUT, new_database
 from support.threads import run_threads
 from support.waiting import after_expiry
 from velocity import Schema, UniqueError
-from velocity.py.backends.storage import definitions
 from velocity.py.mongodb.backend import MongoBackend
 from velocity.py.mongodb.catalog import Catalog
 from velocity.py.mongodb.source import Source
+from velocity.py.storage import definitions
 
 RACERS = 4
 

@@ -7,7 +7,7 @@ import cProfile
 import velocity
 from support.waiting import DEADLINE
 from velocity.py.client.queue import RemoteJobStore
-from velocity.py.client.rpc import RpcCollection
+from velocity.py.rpc.backend import RpcCollection
 
 
 def test_a_commit_reads_its_jobs_together():

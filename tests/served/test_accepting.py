@@ -14,8 +14,8 @@ import velocity
 from support.access import issue_certificates
 from support.processes.children import run_in_fork
 from support.waiting import DEADLINE, attempts, eventually, wait_until_closed
+from velocity.py.rpc.deadline import bounded
 from velocity.py.server import acceptor, rejections
-from velocity.py.server.deadline import bounded
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of

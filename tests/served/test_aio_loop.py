@@ -19,7 +19,7 @@ from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, without_thread
 from support.waiting import DEADLINE, attempts, eventually, join, run_async, wait_until_set
 from velocity._core.limits import check
-from velocity.py.server.session import HANDLERS
+from velocity.py.rpc.session import HANDLERS
 
 FILES = Path(__file__).parent / "certificates"
 TLS = velocity.TLSConfig(FILES / "ca.pem", FILES / "node.pem", FILES / "node.key")

@@ -10,7 +10,8 @@ import velocity
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity.py.client.fast_path import result_of
-from velocity.py.server import serving, watch_request
+from velocity.py.rpc import watch_request
+from velocity.py.server import serving
 from velocity.py.wire.frames import CALL
 from velocity.py.wire.values import encoded
 

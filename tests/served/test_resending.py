@@ -18,7 +18,7 @@ from support.threads import active_functions
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
 from velocity.py.client.connection import Connection
-from velocity.py.server.backups import BackupStream
+from velocity.py.rpc.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
 from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import encoded

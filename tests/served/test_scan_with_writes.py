@@ -6,7 +6,7 @@ import pytest
 
 import velocity
 from velocity.py.backends.paged_scan import PAGE_FIRST
-from velocity.py.server.session import HANDLERS
+from velocity.py.rpc.session import HANDLERS
 
 COUNT = 300
 

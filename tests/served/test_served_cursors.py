@@ -14,7 +14,7 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity import MemoryLimitError, PermissionDeniedError, QueryError, UnavailableError
 from velocity.py.api.methods import METHODS, WIRE_METHODS
-from velocity.py.server import cursors
+from velocity.py.rpc import cursors
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of

@@ -32,9 +32,9 @@ from velocity import UnavailableError
 from velocity._core.engine import FastPathHandler
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.client import pool
+from velocity.py.rpc.dispatch import answer, answer_documents
+from velocity.py.rpc.session import Session
 from velocity.py.server import threads
-from velocity.py.server.dispatch import answer, answer_documents
-from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.server.welcome import welcome

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import velocity
 from support.cluster.clusters import Cluster
-from velocity.py.server.session import HANDLERS
+from velocity.py.rpc.session import HANDLERS
 
 
 def test_unknown_settings_and_member_fields_are_ignored(tmp_path, monkeypatch):

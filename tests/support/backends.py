@@ -36,7 +36,7 @@ from support.deployments import (
 )
 from velocity._core.engine import CollectionBase
 from velocity.py.aio.database import _opens
-from velocity.py.server.session import handle_of
+from velocity.py.rpc.session import handle_of
 
 CAPABILITIES = {
     "atomic": "compare_and_swap, find_one_and_*, pop and transactions",

@@ -16,7 +16,7 @@ from typing import Any
 from support.backends import OWNERS
 from support.waiting import DEADLINE, join, wait_until_set
 from velocity._core import engine
-from velocity.py.server.dispatch import answer
+from velocity.py.rpc.dispatch import answer
 
 
 class Held:

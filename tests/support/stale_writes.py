@@ -12,7 +12,7 @@ from support.proxies import without_proxies
 from velocity import BatchOperation, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.backends.storage.pending import PENDING, metadata_of
+from velocity.py.storage.pending import PENDING, metadata_of
 
 INC = {"$inc": {"n": 10}}
 

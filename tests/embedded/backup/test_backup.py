@@ -10,7 +10,7 @@ import pytest
 import velocity
 from velocity import BackupError, CorruptionError, FieldType, Schema, StorageError
 from velocity._core import engine
-from velocity.py.server.backups import BackupStream
+from velocity.py.rpc.backups import BackupStream
 
 MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 

@@ -14,8 +14,8 @@ from support.waiting import DEADLINE
 from velocity import BatchOperation, Collection, QueryError, VelocityDB
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Target
 from velocity.py.backends.direct import DirectCollection
-from velocity.py.server.dispatch import parse
-from velocity.py.server.session import HANDLERS
+from velocity.py.rpc.dispatch import parse
+from velocity.py.rpc.session import HANDLERS
 from velocity.py.wire.values import decoded, encoded
 
 HANDLES = {Target.DATABASE: VelocityDB, Target.COLLECTION: Collection}

@@ -20,11 +20,11 @@ from velocity.py.aio.loop_pool import LoopPool, LoopPools
 from velocity.py.api.collection import REQUIRED
 from velocity.py.api.methods import METHODS, Method
 from velocity.py.client.failover import Failover
-from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import NAME_LEASE
+from velocity.py.rpc.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.runtime.runner import Runner
 from velocity.py.values.ids import new_id
 from velocity.py.wire.errors import error_of

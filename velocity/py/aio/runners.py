@@ -11,9 +11,9 @@ from velocity.py.aio.remote import RemoteCollectionRunner, RemoteRunner
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.direct import DirectCollection
-from velocity.py.client.fast_arguments import fast_arguments
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
-from velocity.py.client.rpc import DocumentCalls, RpcCollection
+from velocity.py.rpc.backend import DocumentCalls, RpcCollection
+from velocity.py.rpc.fast_arguments import fast_arguments
 from velocity.py.runtime.runner import Runner
 
 

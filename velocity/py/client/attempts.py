@@ -9,9 +9,9 @@ from collections.abc import Callable, Sequence
 from velocity._core.errors import UnavailableError
 from velocity.py.client.connection import BROKEN, Connection, reason
 from velocity.py.client.identity import ForeignServerError
+from velocity.py.tls.errors import tls_mistake
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.handshake import SHUTTING_DOWN
-from velocity.py.wire.tls_errors import tls_mistake
 
 GRACE = 0.5  # seconds that the other addresses get after the first has responded
 

@@ -22,6 +22,7 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.features import MAILBOX_CALLS, Features
@@ -37,7 +38,6 @@ from velocity.py.wire.frames import (
 )
 from velocity.py.wire.handshake import SHUTTING_DOWN, is_stop_notice
 from velocity.py.wire.tcp import configure_tcp
-from velocity.py.wire.tls_errors import without_internals
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 SILENCE_MAX = 3600.0  # the same with a long timeout

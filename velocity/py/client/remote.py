@@ -32,13 +32,13 @@ from velocity.py.client.fast_path import Documents, result_of
 from velocity.py.client.limits import with_lists, with_timeout
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
-from velocity.py.client.rpc import RpcBackend, RpcCollection
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
+from velocity.py.rpc.backend import RpcBackend, RpcCollection
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import LIMITS, UNMET, Features

@@ -13,7 +13,7 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.config.cluster import checked_name
-from velocity.py.server.deadline import bounded
+from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.addresses import address_of
 
 

@@ -46,10 +46,10 @@ from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
+from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.session import Session
 from velocity.py.runtime.threads import in_greenlet
 from velocity.py.schema.definition import Schema
-from velocity.py.server.dispatch import WireCall, execute
-from velocity.py.server.session import Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of

@@ -19,10 +19,8 @@ from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.api.queue.store import JobStore
 from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.client.fast_arguments import WRITES, method_arguments
 from velocity.py.client.fast_path import Documents
 from velocity.py.client.limits import with_lists
-from velocity.py.client.rpc import RpcBackend, RpcCollection
 from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
@@ -33,8 +31,10 @@ from velocity.py.config.settings import Config
 from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
-from velocity.py.server.dispatch import WireCall, execute
-from velocity.py.server.session import Session, handle_of
+from velocity.py.rpc.backend import RpcBackend, RpcCollection
+from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.fast_arguments import WRITES, method_arguments
+from velocity.py.rpc.session import Session, handle_of
 
 if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner

@@ -13,7 +13,7 @@ from velocity._core.errors import ConsistencyError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.transaction import Transaction
-from velocity.py.client.rpc import RpcCollection
+from velocity.py.rpc.backend import RpcCollection
 
 
 class SpanningTransaction(Transaction):

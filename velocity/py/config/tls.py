@@ -12,7 +12,7 @@ from velocity.py.config.settings import path_setting
 if TYPE_CHECKING:
     import ssl  # slow to import, and most programs do not need it
 
-    from velocity.py.config.tls_endpoint import TLSEndpoint
+    from velocity.py.tls.endpoint import TLSEndpoint
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class TLSConfig:
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
-        from velocity.py.config.tls_endpoint import Files, load_context  # imports ssl
+        from velocity.py.tls.endpoint import Files, load_context  # imports ssl
 
         return load_context(Files(*self._paths()), server, self.check_hostname)
 
@@ -77,7 +77,7 @@ def endpoint_of(tls: TLSConfig, server: bool) -> TLSEndpoint:
 
     Unlike an SSL context, the result reloads changed files, and its sockets support batching.
     """
-    from velocity.py.config.tls_endpoint import Files, TLSEndpoint  # imports ssl
+    from velocity.py.tls.endpoint import Files, TLSEndpoint  # imports ssl
 
     return TLSEndpoint(Files(*tls._paths()), server, tls.check_hostname)
 
@@ -87,7 +87,7 @@ def reload_certificates() -> None:
 
     Invalid files are logged, and the previous certificates stay in use.
     """
-    from velocity.py.config.tls_endpoint import refreshed_endpoints  # imports ssl
+    from velocity.py.tls.endpoint import refreshed_endpoints  # imports ssl
 
     refreshed_endpoints()
 

@@ -19,8 +19,8 @@ from velocity._core.document import Document
 from velocity._core.engine import records_of
 from velocity._core.errors import SchemaError
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.copying.writer import BATCH_BYTES
+from velocity.py.storage.backend import StorageBackend
 
 PAGE_FIRST, PAGE_MAX = 64, 4096  # documents; doubled for each page
 AHEAD = 3  # pages that are compared concurrently

@@ -6,12 +6,12 @@ import os
 import time
 from typing import TYPE_CHECKING, Any
 
-from velocity.py.backends.storage.backend import StorageAdmin
 from velocity.py.backup.create import BackupReport, Progress
 from velocity.py.mongodb import backup, health, slow_queries, statistics
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
 from velocity.py.records.results import Health, Level, Stats
+from velocity.py.storage.backend import StorageAdmin
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend

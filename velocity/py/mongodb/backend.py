@@ -16,9 +16,6 @@ from velocity.py.api.backend import Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.backends.storage import reads, writes
-from velocity.py.backends.storage.backend import StorageBackend
-from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.embedded.metadata import unpack
 from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
@@ -36,6 +33,9 @@ from velocity.py.mongodb.watch import Watches
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
+from velocity.py.storage import reads, writes
+from velocity.py.storage.backend import StorageBackend
+from velocity.py.storage.primitives import CatalogEntry, Change, Record
 
 
 class MongoBackend(StorageBackend):

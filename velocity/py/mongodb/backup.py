@@ -17,7 +17,6 @@ from pymongo.errors import OperationFailure
 
 from velocity._core.engine import make_documents
 from velocity._core.errors import BackupError, NotFoundError, UnavailableError
-from velocity.py.backends.storage.pending import FILLING, packed_definition
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
 from velocity.py.embedded.metadata import pack, unpack
@@ -27,6 +26,7 @@ from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import Definition
 from velocity.py.mongodb.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.storage.pending import FILLING, packed_definition
 
 BATCH = 1000  # documents per reply, and per call of `progress`
 CHECKPOINT_ATTEMPTS = 100

@@ -17,7 +17,6 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
-from velocity.py.backends.storage.stage import check_sort
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb import edits, queries
 from velocity.py.mongodb.definition import Definition, allowed_values
@@ -26,6 +25,7 @@ from velocity.py.mongodb.filters import translate_filter, translate_sort
 from velocity.py.mongodb.layout import Stored, decode_record, encode_path
 from velocity.py.mongodb.rules import top_level
 from velocity.py.mongodb.single import Modified, SingleWrites
+from velocity.py.storage.stage import check_sort
 
 CANDIDATES = 16  # read at once after another worker has won the first
 _ID_INDEX = "_id_"

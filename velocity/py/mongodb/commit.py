@@ -17,8 +17,6 @@ from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError
-from velocity.py.backends.storage.primitives import Change
-from velocity.py.backends.storage.stage import StagePool
 from velocity.py.mongodb import transactions
 from velocity.py.mongodb.definition import without_pending
 from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
@@ -26,6 +24,8 @@ from velocity.py.mongodb.layout import Stored, encode_record
 from velocity.py.mongodb.searches import Searches
 from velocity.py.mongodb.source import IDS_MAX, Source
 from velocity.py.mongodb.unique import UniqueKeys, release
+from velocity.py.storage.primitives import Change
+from velocity.py.storage.stage import StagePool
 
 
 class _Part:

@@ -9,13 +9,13 @@ from functools import cached_property
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from velocity.py.backends.storage.pending import PENDING, metadata_of
-from velocity.py.backends.storage.primitives import CatalogEntry
 from velocity.py.embedded.indexes import definition_of
 from velocity.py.embedded.metadata import Metadata, pack, unpack
 from velocity.py.mongodb.layout import Stored, encode_path, has_position
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition
+from velocity.py.storage.pending import PENDING, metadata_of
+from velocity.py.storage.primitives import CatalogEntry
 
 INDEX_PREFIX = "velocity_"
 KEYS_MAX = 32  # fields of a MongoDB index

@@ -12,12 +12,12 @@ from contextlib import suppress
 
 from velocity._core.errors import VelocityError
 from velocity.py.api.backend import Op
-from velocity.py.backends.storage.pending import definition_of
-from velocity.py.backends.storage.primitives import CatalogEntry, Record
-from velocity.py.backends.storage.reads import live
-from velocity.py.backends.storage.stage import StagePool
 from velocity.py.mongodb.source import Source
 from velocity.py.mongodb.unique import UniqueKeys, holder_ids
+from velocity.py.storage.pending import definition_of
+from velocity.py.storage.primitives import CatalogEntry, Record
+from velocity.py.storage.reads import live
+from velocity.py.storage.stage import StagePool
 from velocity.py.values.clock import fixed_time
 
 

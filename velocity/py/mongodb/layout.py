@@ -22,7 +22,7 @@ from typing import Any
 from bson import Int64, Timestamp
 
 from velocity._core.errors import CorruptionError
-from velocity.py.backends.storage.primitives import Record
+from velocity.py.storage.primitives import Record
 
 Stored = dict[str, Any]
 Zones = dict[str, list[int] | None]

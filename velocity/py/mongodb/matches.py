@@ -19,13 +19,13 @@ from velocity._core.errors import ConflictError
 from velocity._core.filter import Filter
 from velocity.py.api.backend import Op
 from velocity.py.api.filtered_writes import FilteredWrite
-from velocity.py.backends.storage import writes
-from velocity.py.backends.storage.primitives import Record
-from velocity.py.backends.storage.reads import live
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb import commit, holders, transactions
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.source import Source
+from velocity.py.storage import writes
+from velocity.py.storage.primitives import Record
+from velocity.py.storage.reads import live
 
 
 def write(collection: QueryingCollection, call: FilteredWrite) -> int:

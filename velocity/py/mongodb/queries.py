@@ -11,8 +11,6 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.filter import Filter
-from velocity.py.backends.storage.primitives import Record
-from velocity.py.backends.storage.stage import check_sort
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key, sorted_first
@@ -29,6 +27,8 @@ from velocity.py.mongodb.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.source import Source
+from velocity.py.storage.primitives import Record
+from velocity.py.storage.stage import check_sort
 
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document

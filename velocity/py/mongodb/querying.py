@@ -10,8 +10,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity.py.backends.storage.handle import StorageCollection
-from velocity.py.backends.storage.primitives import Record
 from velocity.py.language.aggregate.simple_group import SimpleGroup
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
@@ -21,6 +19,8 @@ from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.queries import Query
 from velocity.py.mongodb.searches import Count, Find, Searches
 from velocity.py.mongodb.source import Source
+from velocity.py.storage.handle import StorageCollection
+from velocity.py.storage.primitives import Record
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:

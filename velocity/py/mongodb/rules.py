@@ -9,13 +9,13 @@ from typing import Any
 from velocity._core.engine import CollectionBase, detect_fork, validated_fields
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
-from velocity.py.backends.storage.pending import PENDING, packed_definition
-from velocity.py.backends.storage.stage import Stage
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.mongodb.definition import Definition
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import released_on_fork
+from velocity.py.storage.pending import PENDING, packed_definition
+from velocity.py.storage.stage import Stage
 
 
 class Rules:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from velocity.py.backends.storage.primitives import Record
-from velocity.py.backends.storage.reads import live
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb import queries
 from velocity.py.mongodb.source import Source
+from velocity.py.storage.primitives import Record
+from velocity.py.storage.reads import live
 from velocity.py.values.equality import copied
 
 

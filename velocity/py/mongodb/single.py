@@ -16,7 +16,6 @@ from pymongo.client_session import ClientSession
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, cas_result_of, make_documents
 from velocity.py.api.swap import Swap
-from velocity.py.backends.storage.primitives import Change, Record
 from velocity.py.mongodb import edits, transactions
 from velocity.py.mongodb.commit import lock_for_deletion, write_documents
 from velocity.py.mongodb.edits import Edit, Unsuitable
@@ -29,6 +28,7 @@ from velocity.py.mongodb.layout import (
 )
 from velocity.py.mongodb.rules import Rules
 from velocity.py.mongodb.source import Source
+from velocity.py.storage.primitives import Change, Record
 from velocity.py.values.equality import values_equal
 
 _ONLY_OUTCOME = {"_id": 0, "_v.v": 1, "_v.t": 1}

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
 
-from velocity.py.backends.storage.primitives import Record
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definition import KEYS_MAX, Definition, StoredIndex, stored_index
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
+from velocity.py.storage.primitives import Record
 
 
 def stored_order(order: Sort) -> Sort:

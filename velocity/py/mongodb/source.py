@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 from pymongo.client_session import ClientSession
 
 from velocity._core.limits import check, remaining
-from velocity.py.backends.storage.primitives import Record
 from velocity.py.mongodb.catalog import Catalog, Use
 from velocity.py.mongodb.connection import Connection, StoredCollection, within_limit
 from velocity.py.mongodb.definition import Definition, keys_name
 from velocity.py.mongodb.layout import decode_record, id_range, unexpired
+from velocity.py.storage.primitives import Record
 
 IDS_MAX = 1000  # in one query
 

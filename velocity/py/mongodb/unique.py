@@ -17,13 +17,13 @@ from pymongo import DeleteOne, ReplaceOne
 
 from velocity._core.engine import create_index, find_index
 from velocity._core.errors import SchemaError
-from velocity.py.backends.storage.primitives import Change, Record
-from velocity.py.backends.storage.reads import live
-from velocity.py.backends.storage.stage import Stage, StagePool
 from velocity.py.embedded import indexes
 from velocity.py.mongodb.layout import encode_expiry
 from velocity.py.mongodb.source import IDS_MAX, Source
 from velocity.py.records.index_info import IndexDefinition
+from velocity.py.storage.primitives import Change, Record
+from velocity.py.storage.reads import live
+from velocity.py.storage.stage import Stage, StagePool
 from velocity.py.values.clock import fixed_time
 
 

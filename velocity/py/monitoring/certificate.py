@@ -24,7 +24,7 @@ def certificate_status(paths: Iterable[str | os.PathLike[str]]) -> CertificateSt
 
     A file that no TLSConfig has loaded is read instead.
     """
-    from velocity.py.config.tls_endpoint import refreshed_endpoints  # imports ssl
+    from velocity.py.tls.endpoint import refreshed_endpoints  # imports ssl
 
     endpoints, ends, error = refreshed_endpoints(), {}, None
     for path in map(os.path.abspath, paths):

@@ -12,7 +12,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
 from velocity.py.records.results import Health, level_of
-from velocity.py.server.dispatch import (
+from velocity.py.rpc.dispatch import (
     Execute,
     WireCall,
     answer,
@@ -21,10 +21,10 @@ from velocity.py.server.dispatch import (
     parse,
     reply_of,
 )
+from velocity.py.rpc.session import Session
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
-from velocity.py.server.session import Session
 from velocity.py.wire.frames import READ
 from velocity.py.wire.readiness import Readiness
 from velocity.py.wire.values import decoded

@@ -16,9 +16,9 @@ from velocity._core.engine import Request
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.backends.direct import DirectCollection
+from velocity.py.rpc.dispatch import reply_of
+from velocity.py.rpc.watch_request import WatchRequest
 from velocity.py.runtime.threads import BackgroundThread, native_lock
-from velocity.py.server.dispatch import reply_of
-from velocity.py.server.watch_request import WatchRequest
 
 TICK = 0.025  # seconds until the thread notices the deadline of a new request
 SWEEP_PAUSE = 10  # the pause after a sweep, as a multiple of its duration

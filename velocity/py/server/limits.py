@@ -10,7 +10,7 @@ from typing import Any
 from velocity._core.errors import QueryTimeoutError, UnavailableError
 from velocity._core.limits import Limits
 from velocity.py.config.settings import Config
-from velocity.py.server.dispatch import WireCall
+from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import STOPS
 from velocity.py.wire.readiness import Readiness
 

@@ -17,8 +17,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backends.direct import DirectCollection
 from velocity.py.backends.embedded import embedded_backend
 from velocity.py.embedded.call_stats import log_slow_query
+from velocity.py.rpc.session import handle_of
 from velocity.py.server.limits import query_memory
-from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decode_value, decoded
 
 logger = logging.getLogger("velocity")

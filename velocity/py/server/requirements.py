@@ -19,7 +19,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
 from velocity.py.records.results import Compare
-from velocity.py.server.dispatch import WireCall
+from velocity.py.rpc.dispatch import WireCall
 
 Requirement = tuple[Role, str | None]  # a role on a collection, or None for the entire database
 

@@ -17,6 +17,8 @@ from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import embedded_backend
 from velocity.py.config.tls import TLSConfig
+from velocity.py.rpc.session import QueueIsIdle, Session
+from velocity.py.rpc.watch_request import WatchIsIdle
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.guard import Guard
@@ -25,10 +27,8 @@ from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.prepared_queries import PreparedQueries
 from velocity.py.server.rejections import RejectionLog
-from velocity.py.server.session import QueueIsIdle, Session
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
-from velocity.py.server.watch_request import WatchIsIdle
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import OUTCOME_TEXT, error_data

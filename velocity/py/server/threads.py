@@ -19,17 +19,18 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backends.embedded import engine_of
 from velocity.py.config.access import may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.rpc.deadline import serve_client
+from velocity.py.rpc.dispatch import Execute, execute
+from velocity.py.rpc.session import Session
 from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.acceptor import Acceptor, clients_max, shut_down
 from velocity.py.server.connection import ClientConnection
-from velocity.py.server.deadline import serve_client
-from velocity.py.server.dispatch import Execute, execute
 from velocity.py.server.guard import Guard
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import authenticate
 from velocity.py.server.rejections import RejectionLog
-from velocity.py.server.session import Session
 from velocity.py.server.welcome import welcome
+from velocity.py.tls.errors import without_internals
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import (
     APPLY,
@@ -45,7 +46,6 @@ from velocity.py.wire.frames import (
     FrameError,
 )
 from velocity.py.wire.handshake import HELLO_MAX, STOP_NOTICE, check_hello
-from velocity.py.wire.tls_errors import without_internals
 from velocity.py.wire.values import encoded
 
 STALL_TIMEOUT = 60.0  # seconds for which a client may stall in the middle of a transfer

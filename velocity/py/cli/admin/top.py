@@ -14,7 +14,6 @@ from typing import Any
 from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import unsupported
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.storage.backend import StorageBackend
 from velocity.py.cli.common.attachment import Attachment, attach
 from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.numbers import human_duration, human_size
@@ -29,6 +28,7 @@ from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import ALIASES
 from velocity.py.shared.owner import SOCKET
+from velocity.py.storage.backend import StorageBackend
 
 CLEAR = "\x1b[H\x1b[J"
 FIXED_LINES = 9  # screen lines other than the rows for collections, calls and slow queries

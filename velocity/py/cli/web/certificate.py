@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from velocity._core.errors import ConfigError
-from velocity.py.config.tls_endpoint import load_https_context
+from velocity.py.tls.endpoint import load_https_context
 
 logger = logging.getLogger("velocity")
 

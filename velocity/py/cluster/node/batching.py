@@ -14,14 +14,14 @@ from typing import Any
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock
 from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.client.fast_arguments import WRITES
 from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
+from velocity.py.rpc.fast_arguments import WRITES
+from velocity.py.rpc.session import handle_of
 from velocity.py.server.connection import ClientConnection
-from velocity.py.server.session import handle_of
 from velocity.py.wire.values import decoded, encoded
 
 _SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments

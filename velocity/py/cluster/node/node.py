@@ -33,7 +33,7 @@ from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.server.deadline import bounded
+from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 
 from velocity._core.waiting import Call, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.rpc.dispatch import reply_of
 from velocity.py.server.connection import ClientConnection
-from velocity.py.server.dispatch import reply_of
 
 
 class Replies:

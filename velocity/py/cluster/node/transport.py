@@ -17,9 +17,9 @@ from velocity.py.client.connection import connected_to
 from velocity.py.cluster.raft.messages import Message
 from velocity.py.cluster.raft.versions import CODECS, supported_versions
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, Channel, FrameError, framed
-from velocity.py.wire.tls_errors import without_internals
 from velocity.py.wire.values import decoded, encoded
 
 logger = logging.getLogger("velocity")

@@ -23,7 +23,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.embedded.watch import MakeEvent
 from velocity.py.records.change_event import ChangeEvent
-from velocity.py.server.session import handle_of
+from velocity.py.rpc.session import handle_of
 
 # The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both. All stay
 # below 2**53, so that they are exact in JSON.

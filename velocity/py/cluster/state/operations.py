@@ -23,8 +23,8 @@ from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.failures import is_local
 from velocity.py.language.arguments import Sort
-from velocity.py.server.dispatch import execute, parse
-from velocity.py.server.session import Session, handle_of
+from velocity.py.rpc.dispatch import execute, parse
+from velocity.py.rpc.session import Session, handle_of
 from velocity.py.values.clock import applied_time
 from velocity.py.wire.values import decoded
 

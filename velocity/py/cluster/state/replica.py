@@ -57,8 +57,8 @@ from velocity.py.cluster.state.replica_backend import (
     swap,
 )
 from velocity.py.records.enums import Consistency
+from velocity.py.rpc.deadline import bounded
 from velocity.py.runtime.uninterrupted import uninterrupted
-from velocity.py.server.deadline import bounded
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
 

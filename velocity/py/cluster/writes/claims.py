@@ -17,7 +17,7 @@ from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.language.arguments import sort_of
-from velocity.py.server.session import handle_of
+from velocity.py.rpc.session import handle_of
 from velocity.py.wire.values import call_encoder
 
 SPARES = 5  # random candidates, in case other nodes claim the first one

@@ -19,7 +19,6 @@ from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.backends.embedded import engine_of
-from velocity.py.client.rpc import RpcBackend
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.claims import key_of
@@ -33,8 +32,9 @@ from velocity.py.config.settings import Config
 from velocity.py.embedded.dry_run import validate_ops
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
-from velocity.py.server.dispatch import WireCall, execute
-from velocity.py.server.session import Session, handle_of
+from velocity.py.rpc.backend import RpcBackend
+from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.session import Session, handle_of
 
 SEARCH_CONDITIONS = ("unchanged", "unwritten")  # kinds of Op that compare a node's own counter
 

@@ -21,7 +21,7 @@ from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, 
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
-from velocity.py.server.deadline import bounded
+from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 

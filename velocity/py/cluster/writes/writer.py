@@ -23,8 +23,8 @@ from velocity.py.config.settings import Config
 from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
-from velocity.py.server.dispatch import WireCall, execute
-from velocity.py.server.session import Session
+from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.session import Session
 from velocity.py.wire.values import decoded
 
 TURNS = 64  # locks that the collections share, by their numbers

@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from velocity._core.errors import SchemaError, UniqueError
-from velocity.py.backends.storage.primitives import CatalogEntry, Record
-from velocity.py.backends.storage.stage import Stage
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.metadata import Metadata, pack, unpack, unpack_stored
+from velocity.py.storage.primitives import CatalogEntry, Record
+from velocity.py.storage.stage import Stage
 
 PENDING = "pending"
 FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults

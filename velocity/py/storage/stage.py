@@ -21,12 +21,12 @@ from velocity._core.engine import (
     set_schema,
 )
 from velocity._core.foreign import Default
-from velocity.py.backends.storage.primitives import Record
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.indexes import stored_indexes
 from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import Sort
 from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.storage.primitives import Record
 
 IDLE_MAX = 8  # stages in a pool
 USES_MAX = 256  # of a pooled stage, since an engine keeps a little of each dropped collection

@@ -9,7 +9,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.backends.paged_scan import PagedScan
 
 if TYPE_CHECKING:
-    from velocity.py.client.rpc import RpcBackend
+    from velocity.py.rpc.backend import RpcBackend
 
 
 class WriteCount(threading.local):

@@ -10,14 +10,14 @@ from velocity._core.document import Document
 from velocity._core.engine import records_of
 from velocity._core.errors import UnavailableError
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.pending import definition_of, metadata_of, with_violations
-from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
-from velocity.py.backends.storage.reads import live, records_by_id
-from velocity.py.backends.storage.writes import ATTEMPTS_MIN
+from velocity.py.storage.pending import definition_of, metadata_of, with_violations
+from velocity.py.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.storage.reads import live, records_by_id
+from velocity.py.storage.writes import ATTEMPTS_MIN
 from velocity.py.values.clock import fixed_time
 
 if TYPE_CHECKING:
-    from velocity.py.backends.storage.backend import StorageBackend
+    from velocity.py.storage.backend import StorageBackend
 
 
 def last_records(documents: Sequence[Document]) -> list[Record]:

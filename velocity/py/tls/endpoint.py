@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 from velocity._core.errors import ConfigError
 from velocity.py.runtime.threads import native_lock
-from velocity.py.wire.tls_socket import TLSSocket
+from velocity.py.tls.socket import TLSSocket
 
 logger = logging.getLogger("velocity")
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Conversation(Protocol):
-    """A sequence of calls that share one session (server/session.py)."""
+    """A sequence of calls that share one session (rpc/session.py)."""
 
     def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
         """Run a call and return its result."""

@@ -14,7 +14,7 @@ from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
-from velocity.py.server.session import HANDLERS, Session, handle_of
+from velocity.py.rpc.session import HANDLERS, Session, handle_of
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.values import decoded, encoded

@@ -12,16 +12,16 @@ from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
 from velocity._core.limits import held
-from velocity.py.backends.storage import reads
-from velocity.py.backends.storage.primitives import Record
-from velocity.py.backends.storage.stage import check_sort
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID, names_id
+from velocity.py.storage import reads
+from velocity.py.storage.primitives import Record
+from velocity.py.storage.stage import check_sort
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
-    from velocity.py.backends.storage.backend import StorageBackend
+    from velocity.py.storage.backend import StorageBackend
 
 AT_ONCE = 100  # records that are read again, or encoded, at a time
 

@@ -17,15 +17,15 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import SchemaError, UnavailableError, UniqueError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.pending import definition_of, with_violations
-from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
-from velocity.py.backends.storage.reads import records_by_id
-from velocity.py.backends.storage.stage import Stage
 from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.storage.pending import definition_of, with_violations
+from velocity.py.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.storage.reads import records_by_id
+from velocity.py.storage.stage import Stage
 from velocity.py.values.clock import fixed_time
 
 if TYPE_CHECKING:
-    from velocity.py.backends.storage.backend import StorageBackend
+    from velocity.py.storage.backend import StorageBackend
 
 ATTEMPTS_MIN = 10  # before the timeout may end a batch that keeps conflicting
 

@@ -12,14 +12,14 @@ from velocity._core.engine import detect_fork, make_documents
 from velocity._core.errors import ConflictError
 from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
-from velocity.py.backends.storage import reads, writes
-from velocity.py.backends.storage.primitives import CatalogEntry
-from velocity.py.backends.storage.streams import stream
 from velocity.py.language.arguments import Sort
 from velocity.py.runtime.threads import released_on_fork
+from velocity.py.storage import reads, writes
+from velocity.py.storage.primitives import CatalogEntry
+from velocity.py.storage.streams import stream
 
 if TYPE_CHECKING:
-    from velocity.py.backends.storage.backend import StorageBackend
+    from velocity.py.storage.backend import StorageBackend
 
 
 class StorageCollection(CollectionHandle):

@@ -24,10 +24,10 @@ from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.language.arguments import id_range
-from velocity.py.server.backups import INTERRUPTED, BackupStream
-from velocity.py.server.cursors import ServedCursor, lost_cursor
-from velocity.py.server.watch_request import Changes, ServedWatch, WatchIsIdle, WatchRequest
-from velocity.py.server.watch_retention import retain_changes
+from velocity.py.rpc.backups import INTERRUPTED, BackupStream
+from velocity.py.rpc.cursors import ServedCursor, lost_cursor
+from velocity.py.rpc.watch_request import Changes, ServedWatch, WatchIsIdle, WatchRequest
+from velocity.py.rpc.watch_retention import retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
 RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"

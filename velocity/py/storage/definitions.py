@@ -13,7 +13,8 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import ConflictError, SchemaError, VelocityError
 from velocity.py.api.backend import Op, unsupported
 from velocity.py.api.collection import Collection
-from velocity.py.backends.storage.pending import (
+from velocity.py.embedded.metadata import Metadata, pack, read_metadata, unpack
+from velocity.py.storage.pending import (
     FILLING,
     PENDING,
     definition_of,
@@ -21,13 +22,12 @@ from velocity.py.backends.storage.pending import (
     packed_definition,
     violation,
 )
-from velocity.py.backends.storage.primitives import CatalogEntry, Change, Record
-from velocity.py.backends.storage.reads import pages, records_by_id
-from velocity.py.backends.storage.stage import Stage
-from velocity.py.embedded.metadata import Metadata, pack, read_metadata, unpack
+from velocity.py.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.storage.reads import pages, records_by_id
+from velocity.py.storage.stage import Stage
 
 if TYPE_CHECKING:
-    from velocity.py.backends.storage.backend import StorageBackend
+    from velocity.py.storage.backend import StorageBackend
 
 REPORTED_MAX = 5  # documents in one error, as in the embedded engine
 PENDING_MAX = 16  # per collection; the oldest is discarded, and its owner starts again

@@ -23,11 +23,6 @@ from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, 
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.backends.storage import definitions, loading, reads, writes
-from velocity.py.backends.storage.handle import StorageCollection
-from velocity.py.backends.storage.pending import definition_of, metadata_of
-from velocity.py.backends.storage.primitives import CatalogEntry, Record, Storage
-from velocity.py.backends.storage.stage import StagePool
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.dry_run import validate_ops
@@ -37,6 +32,11 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.records.results import Health, Stats
 from velocity.py.schema.definition import Schema
+from velocity.py.storage import definitions, loading, reads, writes
+from velocity.py.storage.handle import StorageCollection
+from velocity.py.storage.pending import definition_of, metadata_of
+from velocity.py.storage.primitives import CatalogEntry, Record, Storage
+from velocity.py.storage.stage import StagePool
 
 PURGE_INTERVAL = 1.0  # seconds; writes remove expired records at most this often
 

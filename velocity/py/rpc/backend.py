@@ -24,12 +24,12 @@ from velocity.py.api.cursor import Batches
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
 from velocity.py.api.usage import checks_arguments
-from velocity.py.client.cursor import Conversation, RemoteBatches
-from velocity.py.client.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
-from velocity.py.client.scan import RemoteScan, SharedWriteCount, WriteCount
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.records.staleness import stale
+from velocity.py.rpc.cursor import Conversation, RemoteBatches
+from velocity.py.rpc.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
+from velocity.py.rpc.scan import RemoteScan, SharedWriteCount, WriteCount
 from velocity.py.schema.definition import Schema
 
 if TYPE_CHECKING:
