@@ -97,6 +97,7 @@ if TYPE_CHECKING:
         TypedSearchHit,
         TypedWatch,
     )
+    from velocity.py.api.watch import Watch
     from velocity.py.backup.create import BackupReport
     from velocity.py.backup.repair import repair
     from velocity.py.backup.restore import restore
@@ -105,7 +106,6 @@ if TYPE_CHECKING:
     from velocity.py.config.cluster import ClusterConfig, Member
     from velocity.py.config.tls import TLSConfig
     from velocity.py.copying.copy import copy
-    from velocity.py.embedded.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.copying import CopyProgress, CopyReport
     from velocity.py.records.index_info import IndexInfo

@@ -19,8 +19,8 @@ from support.waiting import DEADLINE
 from velocity import BatchOperation, Schema
 from velocity.py.api import batch, filtered_writes
 from velocity.py.api.collection import Collection
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection
 
 IDS = ["d", "e", "f"]
 SCHEMA = Schema("s").add_field("i", "int", default=0).add_field("f", "float", required=True)
@@ -31,7 +31,7 @@ OF_SCHEMA = [
 ]  # fmt: skip
 
 
-class General(DirectCollection):
+class General(EmbeddedCollection):
     """Takes the general path for every update with operators."""
 
     __slots__ = ()

@@ -30,8 +30,8 @@ from support.waiting import (
 )
 from velocity import UnavailableError
 from velocity._core.engine import FastPathHandler
-from velocity.py.backends.direct import DirectCollection
 from velocity.py.client import pool
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import answer, answer_documents
 from velocity.py.rpc.session import Session
 from velocity.py.server import threads
@@ -127,7 +127,7 @@ def test_slow_call_does_not_block_shutdown(db, tmp_path, monkeypatch):
         wait_until_set(ended)
         return len(users)
 
-    monkeypatch.setattr(DirectCollection, "count", count)
+    monkeypatch.setattr(EmbeddedCollection, "count", count)
     with (
         velocity.serve(db, f"unix:{tmp_path}/s") as server,
         velocity.connect(f"unix:{tmp_path}/s") as remote,

@@ -19,9 +19,9 @@ from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity import ConflictError, PermissionDeniedError
 from velocity.py.api import database
-from velocity.py.backends import embedded
 from velocity.py.client import remote
 from velocity.py.client.fast_path import result_of
+from velocity.py.embedded import backend as embedded
 from velocity.py.server import guard
 from velocity.py.wire.frames import CALL
 from velocity.py.wire.values import decoded, encoded

@@ -9,7 +9,6 @@ import pytest
 from support.colonyos.one_step import changes_of_one_step
 from support.colonyos.processes import SIZES, add, claim, ids, stored
 from velocity import QueryError, SchemaError
-from velocity.py.backends.direct import DirectCollection
 from velocity.py.colonyos import (
     CANCELLED,
     ENV,
@@ -28,6 +27,7 @@ from velocity.py.colonyos.processes.candidates import (
 from velocity.py.colonyos.processes.finders import FIRST, order_of, state_filter
 from velocity.py.colonyos.storage.collections import MAY_WAIT_FOR_A_TIME
 from velocity.py.colonyos.storage.store import now
+from velocity.py.embedded.collection import EmbeddedCollection
 
 FINDERS = {
     WAITING: "waiting",
@@ -347,7 +347,7 @@ def test_other_queries_use_indexes(filled):
 @pytest.mark.needs("internals")
 def test_counts_examine_no_documents(filled, monkeypatch):
     for method in ("_count_filter", "_count_plan"):  # these examine documents
-        monkeypatch.setattr(DirectCollection, method, None)
+        monkeypatch.setattr(EmbeddedCollection, method, None)
     assert (
         filled.count_running_processes() == 60 == filled.count_running_processes_by_colony_name("c")
     )

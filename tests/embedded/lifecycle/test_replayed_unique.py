@@ -15,11 +15,12 @@ from support.processes.owner import Owner
 from support.waiting import eventually
 from velocity import BatchOperation, UniqueError
 from velocity._core.engine import CollectionBase, Engine
+from velocity.py.api.indexes import index_definition
 from velocity.py.embedded import indexes
 from velocity.py.values.clock import fixed_time
 
 SECOND = 10**9
-UNIQUE = indexes.index_definition("mail", True, None, None)
+UNIQUE = index_definition("mail", True, None, None)
 # The owner's clock minus that of the process that replays its writes, in seconds. If the owner's is
 # ahead, a document that has expired for the owner is still live for the other process.
 with_each_clock = pytest.mark.parametrize("skew", [-60, 3600], ids=["expired", "live again"])

@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from velocity import ConfigError, QueryError
-from velocity.py.embedded.call_stats import quantile
+from velocity.py.monitoring.call_stats import quantile
 
 
 def counts(db):

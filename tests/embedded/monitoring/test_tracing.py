@@ -12,7 +12,7 @@ from support.cluster.clusters import Cluster
 from support.event_loop.obstacles import commit_lock, obstructed, run
 from support.processes.owner import Owner
 from velocity import BatchOperation, ConfigError, DuplicateKeyError
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 
 trace = pytest.importorskip("opentelemetry.sdk.trace")
 
@@ -106,7 +106,7 @@ def test_a_failed_call_records_only_the_type_of_its_error(spans, call):
 
 def test_untraced_database_creates_no_spans_and_uses_the_plain_class(spans):
     with velocity.open() as db:
-        assert type(db.create_collection("users")) is DirectCollection
+        assert type(db.create_collection("users")) is EmbeddedCollection
         db["users"].put("a", {})
     assert spans() == ()
 

@@ -7,7 +7,7 @@ import pytest
 
 import velocity
 from velocity._core.filter import Filter
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.expressions.sort import sort_key
 
 TIME = datetime(2020, 1, 1, tzinfo=timezone.utc)
@@ -156,5 +156,5 @@ def test_a_cached_plan_serves_only_values_that_imply_the_filter(
     jobs.explain(planned)
     assert len(jobs.find(outside)) == jobs._count_filter(outside)
     jobs.explain(planned)
-    monkeypatch.setattr(DirectCollection, "_query", None)
+    monkeypatch.setattr(EmbeddedCollection, "_query", None)
     assert len(jobs.find(inside)) == jobs._count_filter(inside) > 0

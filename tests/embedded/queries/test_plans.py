@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 import velocity
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.planner.plan import Planner
 
 
@@ -112,8 +112,8 @@ def test_partial_index_is_used_only_if_it_has_all_matches(jobs):
 def test_covered_count_does_not_scan_even_if_all_match(jobs, monkeypatch):
     jobs.create_index("kind")
     jobs.update_where({}, {"kind": 1})
-    monkeypatch.setattr(DirectCollection, "_count_filter", None)
-    monkeypatch.setattr(DirectCollection, "_count_plan", None)
+    monkeypatch.setattr(EmbeddedCollection, "_count_filter", None)
+    monkeypatch.setattr(EmbeddedCollection, "_count_plan", None)
     assert jobs.count({"kind": 1}) == len(jobs) == 400
 
 

@@ -7,7 +7,7 @@ import pytest
 
 import velocity
 from velocity import QueryError
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.projections import SELECTED_MAX, projection_of
 
 NAMES = ["a", "b", "c", "0", "é", "_id", "long" * 70]
@@ -56,8 +56,8 @@ def projection(rng):
 @pytest.fixture
 def in_core(monkeypatch):
     """Fails a test that projects in Python."""
-    monkeypatch.setattr(DirectCollection, "_project", None)
-    monkeypatch.setattr(DirectCollection, "_with_fields", None)
+    monkeypatch.setattr(EmbeddedCollection, "_project", None)
+    monkeypatch.setattr(EmbeddedCollection, "_with_fields", None)
 
 
 def described(document, fields):
@@ -111,7 +111,7 @@ def test_other_projections_use_the_cached_plan(monkeypatch):
         c.put("a", {"n": 1, "items": [1, 2, 3]})
         c.create_index("n")
         c.find({"n": 1})
-        monkeypatch.setattr(DirectCollection, "_query", None)
+        monkeypatch.setattr(EmbeddedCollection, "_query", None)
         many = ["n", *(f"f{n}" for n in range(SELECTED_MAX))]
         assert c.find({"n": 1}, fields=many).documents == [{"n": 1}]
         assert c.find({"n": 1}, fields={"items": {"$slice": 1}})[0]["items"] == [1]

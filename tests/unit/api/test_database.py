@@ -9,7 +9,7 @@ import pytest
 
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Compare, Config, Query, VelocityDB
-from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.embedded.backend import EmbeddedBackend
 
 
 class Lowercase(VelocityDB):

@@ -13,7 +13,7 @@ import velocity
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Collection, QueryError, VelocityDB
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Target
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import parse
 from velocity.py.rpc.session import HANDLERS
 from velocity.py.wire.values import decoded, encoded
@@ -72,7 +72,7 @@ def test_the_table_lists_exactly_the_public_methods():
     special = {name for name in METHODS if name.startswith("__")}
     assert listed(Target.COLLECTION) == public(Collection) | special
     assert listed(Target.DATABASE) == public(VelocityDB) - public(Collection)
-    assert public(DirectCollection) == public(Collection)
+    assert public(EmbeddedCollection) == public(Collection)
 
 
 @pytest.mark.parametrize("name", METHODS)
@@ -163,7 +163,7 @@ def test_a_server_rejects_an_unknown_field_of_an_argument():
 def test_frequent_calls_of_an_embedded_collection_run_in_the_core():
     hot = "get put insert replace update delete compare_and_swap count find find_one_and_update"
     for name in hot.split():
-        assert getattr(DirectCollection, name).__objclass__.__module__ == "velocity._core.engine"
+        assert getattr(EmbeddedCollection, name).__objclass__.__module__ == "velocity._core.engine"
 
 
 def test_sharing_and_tracing_change_no_other_handle(tmp_path):

@@ -11,7 +11,7 @@ from support.waiting import join
 from velocity import ConsistencyError, NotFoundError, QueryError
 from velocity.py.api import filtered_writes
 from velocity.py.api.bulk import DELETE_CHUNK as CHUNK
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 
 
 @pytest.fixture
@@ -157,7 +157,7 @@ def test_handle_created_during_a_drop_is_not_returned(db, users, monkeypatch):
     db.create_collection("jobs")
 
     def make(engine, name):
-        handle = DirectCollection(engine, name)
+        handle = EmbeddedCollection(engine, name)
         if moments:
             moments.pop()()
         return handle

@@ -14,7 +14,7 @@ from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
 from velocity.py.api.backend import Backend, Op
 from velocity.py.api.filtered_writes import as_written
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.runtime.runner import Runner
 
 
@@ -42,7 +42,7 @@ class _InlineBackend:
     find = read = scan = validate = _decline
 
 
-class InlineCollection(DirectCollection):
+class InlineCollection(EmbeddedCollection):
     """An inline handle. It runs a query only by id, or with a cached plan."""
 
     __slots__ = ()
@@ -81,7 +81,7 @@ class InlineEventualCollection(InlineCollection):
 class InlineRunner(Runner):
     """The runner of an embedded collection."""
 
-    def __init__(self, runner: Runner, collection: DirectCollection) -> None:
+    def __init__(self, runner: Runner, collection: EmbeddedCollection) -> None:
         super().__init__(runner)
         is_eventual = type(collection)._intercepts is True
         kind = InlineEventualCollection if is_eventual else InlineCollection
@@ -89,7 +89,7 @@ class InlineRunner(Runner):
         self.inline = collection._inline_handle(kind, backend.default)
         self.inline._backend = backend
         self._collection = collection
-        self._has_own_name = type(collection)._stale is DirectCollection._stale  # not on a node
+        self._has_own_name = type(collection)._stale is EmbeddedCollection._stale  # not on a node
 
     async def is_current(self) -> bool:
         return self._has_own_name and not self._collection._stale

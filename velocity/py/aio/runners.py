@@ -10,8 +10,8 @@ from velocity.py.aio.loop_pool import LoopPools
 from velocity.py.aio.remote import RemoteCollectionRunner, RemoteRunner
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.direct import DirectCollection
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.backend import DocumentCalls, RpcCollection
 from velocity.py.rpc.fast_arguments import fast_arguments
 from velocity.py.runtime.runner import Runner
@@ -51,6 +51,6 @@ def collection_runner(collection: Collection, runner: Runner, loops: LoopPools) 
     if isinstance(collection, RpcCollection):
         return ReplicatedRunner(runner, collection._documents)
     # A follower of an owner in this process first applies that owner's writes, which may wait.
-    if isinstance(collection, DirectCollection) and not collection._engine.has_local_owner:
+    if isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
         return InlineRunner(runner, collection)
     return runner

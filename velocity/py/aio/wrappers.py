@@ -30,8 +30,8 @@ from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.usage import check_arguments
-from velocity.py.backends.embedded import EmbeddedBackend
-from velocity.py.embedded.watch import Watch
+from velocity.py.api.watch import Watch
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.runtime.runner import Runner
 
 P = ParamSpec("P")

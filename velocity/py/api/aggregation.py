@@ -15,9 +15,9 @@ from weakref import WeakSet
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.foreign import plain
 from velocity._core.limits import held
-from velocity.py.embedded.dry_run import validate_documents
+from velocity.py.api.dry_run import validate_documents
 from velocity.py.embedded.pipelines import NativeGroup, as_fields, reshaped, scan_groups
-from velocity.py.embedded.queries import Queries
+from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
@@ -162,7 +162,7 @@ def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
     stages = {
         "pushed_down": names[:split],
         "remaining": names[split:],
-        "native": names[:end] if isinstance(collection, Queries) else [],
+        "native": names[:end] if isinstance(collection, EmbeddedQueries) else [],
     }
     return {**report, "pipeline": stages}
 
@@ -199,7 +199,7 @@ class _Start:
         summary, count = None, 1
         if isinstance(first, Count) and not self._is_sliced:
             summary = first.result(collection.count(self.filter))
-        elif isinstance(collection, Queries):
+        elif isinstance(collection, EmbeddedQueries):
             by_id = not self.filter and not self._is_sliced
             native = compile_group(self.rest, self._database.now, self._may_join, by_id)
             if native is not None:
@@ -212,7 +212,9 @@ class _Start:
             del self.rest[:count]
         return summary
 
-    def _native_summary(self, collection: Queries, native: NativeStages) -> list[Fields] | None:
+    def _native_summary(
+        self, collection: EmbeddedQueries, native: NativeStages
+    ) -> list[Fields] | None:
         groups, foreign = None, self._database.values
         if self._may_scan(collection, native):
             groups = scan_groups(collection, self.filter, native, foreign)
@@ -226,7 +228,7 @@ class _Start:
         assert isinstance(last, Count)
         return last.result(sum(group["count"] for group in groups))
 
-    def _may_scan(self, collection: Queries, native: NativeStages) -> bool:
+    def _may_scan(self, collection: EmbeddedQueries, native: NativeStages) -> bool:
         """Whether a scan in any order is the best way to read the input of a group."""
         assert isinstance(native.result, Grouping)
         if self._is_sliced:
@@ -249,7 +251,7 @@ class _Start:
     def _streamed(self) -> Iterable[Fields]:
         """Remove the stages that the core can apply to each document, and return their output."""
         collection = self._collection
-        if isinstance(collection, Queries):
+        if isinstance(collection, EmbeddedQueries):
             native = compile_reshaping(self.rest, self._database.now)
             if native is not None:
                 self.streamed = len(native.stages)

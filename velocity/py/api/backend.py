@@ -22,8 +22,8 @@ from velocity.py.records.enums import Consistency
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.collection import Collection
+    from velocity.py.api.watch import Watch
     from velocity.py.backup.create import BackupReport
-    from velocity.py.embedded.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.records.results import Health, Stats

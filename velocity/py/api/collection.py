@@ -1,7 +1,7 @@
 """Collection: the public methods of a collection, implemented on the primitives of a Backend.
 
 A backend's handles are subclasses. They may override a method to push it down, as the
-embedded engine does with C methods (backends/direct.py), or one of the hooks at the end.
+embedded engine does with C methods (embedded/collection.py), or one of the hooks at the end.
 """
 
 from __future__ import annotations
@@ -50,9 +50,9 @@ from velocity.py.api.bulk import (
 )
 from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
 from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
+from velocity.py.api.indexes import IndexFields, index_definition
 from velocity.py.api.methods import Call, Method, Timeout, intercepted
 from velocity.py.api.swap import checked_swap, value_of
-from velocity.py.embedded.indexes import IndexFields, index_definition
 from velocity.py.language.arguments import (
     Sort,
     SortOrder,
@@ -70,7 +70,7 @@ from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
-    from velocity.py.embedded.watch import Watch
+    from velocity.py.api.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.results import CASRequest
@@ -1181,7 +1181,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The path is invalid.
         """
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         return columns.column(path, *self._columnar("column", filter, [path]))
 
@@ -1203,7 +1203,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         return columns.to_arrow(fields, *self._columnar("to_arrow", filter, fields))
 
@@ -1224,7 +1224,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         columns.import_extra("pandas", "pandas")
         return self.to_arrow(fields, filter).to_pandas()
@@ -1253,7 +1253,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             SchemaError: A row cannot be stored. Earlier rows may have been stored.
         """
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         return self._put_rows(lambda target: columns.put_arrow(target, data, id_field, timezone))
 
@@ -1506,7 +1506,7 @@ class Collection(MutableMapping[str, Any]):
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
         """An engine's collection that has the matching documents, and the filter left to apply."""
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         names = columns.names_needed(fields)
         if filter is None:
@@ -1521,7 +1521,7 @@ class Collection(MutableMapping[str, Any]):
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""
-        from velocity.py.embedded import columns
+        from velocity.py.api import columns
 
         staged = columns.in_memory(self.name, ())
         count = load(staged)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.filter import Filter
 from velocity._core.limits import Meter, checked
 from velocity.py.embedded.pipelines import distinct_values
-from velocity.py.embedded.queries import Queries
+from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID, names_id
@@ -42,7 +42,7 @@ def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> It
     """
     if field.partition(".")[0] != ID and not names_id(filter):
         groups = None
-        if not isinstance(collection, Queries):
+        if not isinstance(collection, EmbeddedQueries):
             groups = collection._group(filter or None, field, [field], [])
         elif collection._prefers_scan(filter):
             groups = distinct_values(collection, field, filter)

@@ -12,7 +12,7 @@ from typing import Any
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 
-_EMBEDDED = "velocity.py.backends.embedded:EmbeddedBackend"
+_EMBEDDED = "velocity.py.embedded.backend:EmbeddedBackend"
 _SHARED = "velocity.py.shared.opening:open_shared"
 _NODE = "velocity.py.cluster.backend:NodeBackend"
 _OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"

@@ -9,7 +9,7 @@ from velocity._core.arguments import as_object
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
-from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.values.equality import copied, fields_match, is_object
 from velocity.py.values.ordering import is_integer
 

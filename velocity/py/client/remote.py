@@ -26,6 +26,7 @@ from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method
 from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.watch import Watch
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
 from velocity.py.client.fast_path import Documents, result_of
@@ -35,7 +36,6 @@ from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
-from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection

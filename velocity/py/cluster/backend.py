@@ -26,8 +26,6 @@ from velocity.py.api.backend import Backend, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.monitoring import NodeAdmin
@@ -45,6 +43,8 @@ from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session
@@ -62,7 +62,7 @@ REPLICA_SETTINGS = (
 _CORRUPT_NODE = f"If the other nodes are intact, no restore or repair is needed. {REPLACE_NODE}"
 
 
-class LocalCollection(DirectCollection):
+class LocalCollection(EmbeddedCollection):
     """A collection of one node only."""
 
     __slots__ = ()

@@ -16,13 +16,13 @@ from glob import glob
 from velocity._core.engine import CollectionBase, Engine
 from velocity._core.errors import BackupError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import BackupReport, backup, open_backup
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.cluster.state.last_write_wins import APPLIED
 from velocity.py.cluster.state.replica_backend import stage
 from velocity.py.config.settings import Config, path_setting
+from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted

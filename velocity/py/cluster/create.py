@@ -6,13 +6,13 @@ import os
 from contextlib import closing
 
 from velocity._core.errors import ConfigError
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.versions import supported_versions
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.records.enums import StorageMode
 
 UNUSED_ADDRESS = "localhost:0"  # the node reports its address when it starts

@@ -10,7 +10,6 @@ from typing import Any, TypeVar
 from velocity._core.engine import Engine
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.api.cluster import Cluster
-from velocity.py.backends.embedded import EmbeddedAdmin
 from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
@@ -18,6 +17,7 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedAdmin
 from velocity.py.monitoring.alerts import clocks_alert, members_alert, memory_alert
 from velocity.py.records.results import Stats
 

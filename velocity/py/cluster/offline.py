@@ -17,7 +17,6 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.methods import Access, Call
-from velocity.py.backends.embedded import EmbeddedAdmin, EmbeddedBackend, engine_of
 from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.backup import (
     backup_node,
@@ -31,6 +30,7 @@ from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Member
 from velocity.py.cluster.state.last_write_wins import APPLIED, MEMBERS
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config, path_setting
+from velocity.py.embedded.backend import EmbeddedAdmin, EmbeddedBackend, engine_of
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Stats
 

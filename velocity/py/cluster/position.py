@@ -8,11 +8,11 @@ from typing import NamedTuple
 from velocity._core.engine import directory_owner
 from velocity._core.errors import DatabaseLockedError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import engine_of
 from velocity.py.cluster.node.log_store import BASE, last_position, require_log
 from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import engine_of
 from velocity.py.records.enums import StorageMode
 
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from velocity.py.api.queue.store import JobStore
-from velocity.py.backends.direct_queue import EngineJobStore
 from velocity.py.cluster.node.admission import headroom
+from velocity.py.embedded.queue import EngineJobStore
 
 if TYPE_CHECKING:
     from velocity.py.cluster.replicated import ReplicatedCollection

@@ -12,13 +12,13 @@ from contextlib import closing
 from typing import NamedTuple, cast
 
 from velocity._core.errors import ConfigError, DatabaseLockedError
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.node.log_store import RECOVERED, EngineLogStore, require_log
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.replay import open_stopped, replay
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.records.enums import StorageMode
 
 

@@ -18,7 +18,7 @@ from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.api.queue.store import JobStore
-from velocity.py.backends.direct import DirectCollection, direct
+from velocity.py.api.watch import Watch
 from velocity.py.client.fast_path import Documents
 from velocity.py.client.limits import with_lists
 from velocity.py.cluster.node.admission import REMOVALS, admit
@@ -28,7 +28,7 @@ from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.proposer import named
 from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import Config
-from velocity.py.embedded.watch import Watch
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
@@ -96,7 +96,7 @@ class ReplicatedCollection(RpcCollection):
         super().__init__(backend, name, number)
         self._documents = LogWrites(backend, self)
         self._node = backend.node
-        self._local: DirectCollection | None = None
+        self._local: EmbeddedCollection | None = None
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
         if consistency is None and self._node.can_read_locally():
@@ -129,7 +129,7 @@ class ReplicatedCollection(RpcCollection):
     def _job_store(self) -> JobStore:
         return ReplicatedJobStore(self)
 
-    def _in_replica(self) -> DirectCollection:
+    def _in_replica(self) -> EmbeddedCollection:
         """The same collection in this node's replica."""
         replica, local = self._node.replica, self._local
         if local is None or local._engine is not replica.engine:

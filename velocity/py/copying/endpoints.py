@@ -12,8 +12,8 @@ from velocity._core.errors import ConfigError, PermissionDeniedError, QueryError
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.client.remote import RemoteBackend
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
 

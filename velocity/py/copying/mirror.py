@@ -19,12 +19,12 @@ from contextlib import ExitStack, closing
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
+from velocity.py.api.watch import Watch
 from velocity.py.copying.comparison import Comparison, Pair, pairs
 from velocity.py.copying.definitions import Definition, redefine
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.pages import after, equal_runs
 from velocity.py.copying.writer import IN_FLIGHT, BatchWriter, Sizes, deletion, read_batches, store
-from velocity.py.embedded.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.copying import CopyPhase
 

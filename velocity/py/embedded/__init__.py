@@ -1,1 +1,1 @@
-"""The Python layer of the embedded engine."""
+"""The backend of a database that is open in this process: the Python layer of the engine."""

@@ -18,7 +18,7 @@ from velocity.py.language.conditions import conditions_of, has_document_operator
 from velocity.py.language.id_field import ID
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.queries import Queries
+    from velocity.py.embedded.queries import EmbeddedQueries
 
 _BEFORE_PLANNING = 64  # documents of a range that are examined in the time of making a plan
 _INDEX_COST = 4  # documents of a range that are examined in the time of one match of an index
@@ -33,7 +33,7 @@ class IdQuery:
         examined: The number of documents whose id has been examined.
     """
 
-    def __init__(self, collection: Queries, filter: Mapping[str, Any], order: Sort) -> None:
+    def __init__(self, collection: EmbeddedQueries, filter: Mapping[str, Any], order: Sort) -> None:
         self._collection, self._order = collection, order
         self.plan = plan = plan_by_id(filter)
         self._walks = plan.ids is not None or plan.limited or not plan.rest

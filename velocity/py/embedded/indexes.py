@@ -1,4 +1,4 @@
-"""Secondary indexes: naming, creating, dropping, listing, and building them at open.
+"""Secondary indexes: creating, dropping, listing, and building them at open.
 
 The definitions are in the collection's metadata (metadata.py), and the entries in the core. At
 open, the core adopts the entries from the runs or rebuilds them. See docs/guides/indexes.md.
@@ -7,7 +7,7 @@ open, the core adopts the entries from the runs or rebuilds them. See docs/guide
 from __future__ import annotations
 
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -24,11 +24,9 @@ from velocity._core.engine import (
     index_names,
     is_follower,
 )
-from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, SchemaError
-from velocity._core.foreign import plain
+from velocity._core.errors import MemoryLimitError, NotFoundError, SchemaError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
-from velocity.py.language.id_field import names_id
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.values.equality import values_equal
@@ -36,52 +34,10 @@ from velocity.py.values.equality import values_equal
 if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
 
-FIELDS_MAX = 32
-
-IndexFields = str | Iterable[str | tuple[str, int]]
-
 # A lock for each index that is being created or dropped, by engine, collection and name.
 _index_locks: weakref.WeakValueDictionary[tuple[int, int, str], Any] = weakref.WeakValueDictionary()
 _index_locks_guard = native_lock()
 _follow_lock = native_lock()  # held in follow_indexes
-
-
-def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
-    """Normalize "state", ["state", "-priority"] or [("priority", -1)] to [(path, 1 or -1)]."""
-    if isinstance(fields, str):
-        fields = [fields]
-    try:
-        named = list(fields)
-    except TypeError:
-        kind = type(fields).__name__
-        raise SchemaError(f"fields must be a string or a list of strings, got {kind}") from None
-    parsed = []
-    for field in named:
-        if isinstance(field, (tuple, list)) and len(field) == 2 and isinstance(field[0], str):
-            path, direction = field
-            field = {1: path, -1: f"-{path}"}.get(direction, field)
-        if not isinstance(field, str):
-            raise SchemaError(
-                f"an index field must be a string or a (path, 1 or -1) pair, got {field!r:.80}"
-            )
-        path = field.removeprefix("-")
-        try:
-            path.encode()
-        except UnicodeEncodeError:
-            raise SchemaError(
-                f"an index field must be encodable in UTF-8, got {field!r:.80}"
-            ) from None
-        if path.partition(".")[0] == "_id":
-            raise SchemaError(f"cannot index {field!r:.80}: lookups and sorts by id need no index")
-        parsed.append((path, -1 if field.startswith("-") else 1))
-    if not 1 <= len(parsed) <= FIELDS_MAX:
-        raise SchemaError(f"an index must have 1 to {FIELDS_MAX} fields, got {len(parsed)}")
-    return parsed
-
-
-def default_name(fields: list[tuple[str, int]]) -> str:
-    """Return the name that MongoDB would use, such as state_1_priority_-1."""
-    return "_".join(f"{path}_{direction}" for path, direction in fields)
 
 
 def _definitions(metadata: Metadata) -> list[dict[str, Any]]:
@@ -112,24 +68,6 @@ def unchanging(collection: CollectionBase) -> Iterator[None]:
             if key[:2] == own:
                 held.enter_context(lock)
         yield
-
-
-def index_definition(
-    fields: IndexFields, unique: bool, where: Mapping[str, Any] | None, name: str | None
-) -> IndexDefinition:
-    """Check the arguments of Collection.create_index."""
-    from velocity.py.records.index_info import IndexDefinition
-
-    parsed = parse_fields(fields)
-    if not isinstance(unique, bool):
-        raise SchemaError(f"unique must be a boolean, got {type(unique).__name__}")
-    where = plain(where)
-    if where is not None and not isinstance(where, Mapping):
-        raise QueryError(f"where must be a filter (a dict), got {type(where).__name__}")
-    if where is not None and names_id(where):
-        raise QueryError("where: the filter of a partial index cannot refer to '_id'")
-    name = default_name(parsed) if name is None else name
-    return IndexDefinition(name, parsed, unique, where or None)
 
 
 @uninterrupted

@@ -37,10 +37,10 @@ from velocity._core.errors import (
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import MEGABYTE, Config
 from velocity.py.config.sizes import shown, warn_of_unit
-from velocity.py.embedded.call_stats import SLOW_KEPT
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
+from velocity.py.monitoring.call_stats import SLOW_KEPT
 from velocity.py.runtime.shutdown import close_at_exit
 from velocity.py.runtime.threads import native_lock
 

@@ -28,7 +28,7 @@ from velocity.py.language.native.stages import Grouping, NativeStages, Reshaping
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.queries import Queries
+    from velocity.py.embedded.queries import EmbeddedQueries
 
 _FIRST_BATCH = 8  # documents; a later stage may need only a few
 
@@ -51,7 +51,7 @@ def _batches(documents: Iterable[Document]) -> Iterator[list[Document]]:
 
 
 def reshaped(
-    collection: Queries, native: NativeStages, documents: Iterable[Document]
+    collection: EmbeddedQueries, native: NativeStages, documents: Iterable[Document]
 ) -> Iterator[Fields]:
     """Yield the output of stages without a group. The results share no objects."""
     assert isinstance(native.result, Reshaping)
@@ -71,7 +71,7 @@ class NativeGroup:
     run all the stages.
     """
 
-    def __init__(self, collection: Queries, native: NativeStages, foreign: Foreign) -> None:
+    def __init__(self, collection: EmbeddedQueries, native: NativeStages, foreign: Foreign) -> None:
         assert isinstance(native.result, Grouping)
         self._native, self._grouping, self._foreign = native, native.result, foreign
         paths = [path for _, path in native.joins]
@@ -147,7 +147,7 @@ class NativeGroup:
 
 
 def scan_groups(
-    collection: Queries, filter: Mapping[str, Any], native: NativeStages, foreign: Foreign
+    collection: EmbeddedQueries, filter: Mapping[str, Any], native: NativeStages, foreign: Foreign
 ) -> list[Fields] | None:
     """Run stages that end in a group on the matches of a filter, in any order. Return None if the
     filter or the stages need Python.
@@ -163,7 +163,7 @@ def scan_groups(
     return NativeGroup(collection, native, foreign).of_scan(compiled)
 
 
-def count_in_batches(collection: Queries, filter: Mapping[str, Any]) -> int | None:
+def count_in_batches(collection: EmbeddedQueries, filter: Mapping[str, Any]) -> int | None:
     """Count the matches of a filter with $expr. Return None if the filter needs Python."""
     compiler = Compiler("")
     native = compile_group([Count(Context(compiler, None), "n")], compiler.now, lambda *_: False)
@@ -173,7 +173,7 @@ def count_in_batches(collection: Queries, filter: Mapping[str, Any]) -> int | No
 
 
 def distinct_values(
-    collection: Queries, path: str, filter: Mapping[str, Any]
+    collection: EmbeddedQueries, path: str, filter: Mapping[str, Any]
 ) -> list[Fields] | None:
     """Group the matches by a path. Return None if that needs Python, as when it crosses a list."""
 

@@ -18,15 +18,15 @@ from velocity._core.engine import (
     QueryBase,
     walk_budget,
 )
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, VelocityError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked, held
-from velocity.py.embedded.call_stats import log_slow_query
 from velocity.py.embedded.indexes import ready_indexes
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import projection_of, selection_of
+from velocity.py.monitoring.call_stats import report_slow_query
 
 if TYPE_CHECKING:
     from velocity.py.embedded.planner.index_use import UsableIndex
@@ -38,8 +38,8 @@ EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays 
 SMALL_COLLECTION = 20_000  # the core scans this many documents faster than a plan is made
 
 
-class Queries(QueryBase):
-    """The planning half of DirectCollection. The core calls it when it has no cached plan."""
+class EmbeddedQueries(QueryBase):
+    """The planning half of EmbeddedCollection. The core calls it when it has no cached plan."""
 
     __slots__ = ()
 
@@ -287,7 +287,7 @@ class Queries(QueryBase):
                 self._cache_plan(shape, cached, version, examined, limit)
 
 
-def _usable_indexes(collection: Queries) -> list[UsableIndex]:
+def _usable_indexes(collection: EmbeddedQueries) -> list[UsableIndex]:
     from velocity.py.embedded.planner.index_use import UsableIndex
     from velocity.py.language.conditions import conditions_of
 
@@ -303,3 +303,31 @@ def _wanted(skip: int, limit: int | None) -> int | None:
 
 def _page(documents: Iterator[Document], skip: int, limit: int | None) -> Iterator[Document]:
     return islice(documents, min(skip, sys.maxsize), _wanted(skip, limit))
+
+
+def log_slow_query(
+    collection: EmbeddedQueries, call: str, seconds: float, what: Any, sort: Any, limit: Any
+) -> None:
+    """Log and record a slow query. `what` is its filter, pipeline or search text."""
+    plan = _describe_plan(collection, what, sort, limit)
+    entry = report_slow_query(collection.name, call, seconds, what, sort, plan)
+    collection._engine.root.slow.appendleft(entry)  # type: ignore[attr-defined]  # an OpenEngine
+
+
+def _describe_plan(collection: EmbeddedQueries, what: Any, sort: Any, limit: Any) -> str:
+    """Describe the plan of a query."""
+    if isinstance(what, list) and what and isinstance(what[0], Mapping):
+        what = what[0].get("$match", {})  # the first stage of a pipeline
+    if isinstance(what, str):
+        return "full-text index"
+    is_valid = isinstance(limit, int) and 0 <= limit <= sys.maxsize  # failed calls are logged too
+    try:
+        plan = collection._plan_of(what, sort, limit if is_valid else None)
+    except VelocityError as error:  # the query is invalid, or the collection was dropped
+        return f"unavailable ({error})"
+    names = " and ".join(source.index.name for source in plan.sources)
+    if names:
+        access = f"{'indexes' if len(plan.sources) > 1 else 'index'} {names}"
+    else:
+        access = "id lookup" if plan.kind == "id" else "full collection scan"
+    return f"{access} ({plan.why})" if plan.why else access

@@ -17,7 +17,7 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import conditions_of
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.queries import Queries
+    from velocity.py.embedded.queries import EmbeddedQueries
 
 FEW = 256  # documents that are kept in memory at once
 _FIRST_READ = 8  # documents; later reads adapt to their size
@@ -26,7 +26,7 @@ Test = Callable[[Document], bool]
 
 
 def planned(
-    collection: Queries,
+    collection: EmbeddedQueries,
     query: Mapping[str, Any],
     order: Sort,
     wanted: int | None,
@@ -74,7 +74,11 @@ def planned(
 
 
 def in_order(
-    collection: Queries, found: Iterable[Document], order: Sort, wanted: int | None, matches: Test
+    collection: EmbeddedQueries,
+    found: Iterable[Document],
+    order: Sort,
+    wanted: int | None,
+    matches: Test,
 ) -> Iterator[Document]:
     """Sort documents. One that changes before it is returned must pass `matches`."""
     few = wanted is not None and wanted <= FEW
@@ -93,7 +97,7 @@ def _scanned(walk: TableWalk) -> Iterator[list[Document]]:
 
 
 def _current(
-    collection: Queries, batches: Iterable[list[Document]], matches: Test
+    collection: EmbeddedQueries, batches: Iterable[list[Document]], matches: Test
 ) -> Iterator[Document]:
     """Yield the documents of headers, except those that have been deleted or fail to match."""
     size = _FIRST_READ

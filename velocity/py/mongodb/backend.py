@@ -16,8 +16,8 @@ from velocity.py.api.backend import Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
 from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.watch import Watch
 from velocity.py.embedded.metadata import unpack
-from velocity.py.embedded.watch import Watch
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import commit, ddl, holders, loading, transactions
 from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin

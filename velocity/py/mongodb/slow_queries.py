@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from velocity.py.embedded.call_stats import SLOW_KEPT, report_slow_query
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.queries import Query
+from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
 
 _PLAN = "full collection scan (MongoDB can evaluate no part of the filter)"
 

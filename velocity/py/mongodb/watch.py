@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.errors import DatabaseClosedError, HistoryLostError, VelocityError
 from velocity._core.filter import Filter
-from velocity.py.embedded.watch import SLICE, MakeEvent, Watch
+from velocity.py.api.watch import SLICE, MakeEvent, Watch
 from velocity.py.mongodb.changes import WATCH_AGAIN
 from velocity.py.mongodb.clock import current_sequence
 from velocity.py.mongodb.feeds import Feeds
@@ -82,7 +82,7 @@ class _Watched(NamedTuple):
 class MongoReader:
     """The interface of the core's ChangeReader, over a subscription.
 
-    An interrupt loses and repeats no event (embedded/watch.py): an event and its place are stored
+    An interrupt loses and repeats no event (api/watch.py): an event and its place are stored
     with no call in between, and its change leaves the queue only afterwards.
     """
 

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import Engine, follower_lag
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.config.settings import Config
-from velocity.py.embedded.call_stats import SLOW_KEPT, calls_of
 from velocity.py.monitoring.alerts import (
     ClockWatch,
     certificate_alert,
@@ -22,6 +21,7 @@ from velocity.py.monitoring.alerts import (
     lag_alert,
     log_changes,
 )
+from velocity.py.monitoring.call_stats import SLOW_KEPT, calls_of
 
 if TYPE_CHECKING:
     from velocity.py.records.results import Health, Level, Stats

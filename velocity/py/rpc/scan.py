@@ -6,7 +6,7 @@ import threading
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.api.collection import Collection
-from velocity.py.backends.paged_scan import PagedScan
+from velocity.py.api.paged_scan import PagedScan
 
 if TYPE_CHECKING:
     from velocity.py.rpc.backend import RpcBackend

@@ -20,9 +20,9 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.api.transaction import common_scope
-from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.config.cluster import ClusterConfig
+from velocity.py.embedded.backend import embedded_backend, engine_of
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.language.arguments import id_range
 from velocity.py.rpc.backups import INTERRUPTED, BackupStream
 from velocity.py.rpc.cursors import ServedCursor, lost_cursor
@@ -204,7 +204,7 @@ def _watch(
 
 
 def _queue_call(verb: str, collection: Collection, session: Session, *args: Any) -> Any:
-    if verb == "wait" and isinstance(collection, DirectCollection):
+    if verb == "wait" and isinstance(collection, EmbeddedCollection):
         if collection._engine is session.idle_engine:
             raise QueueIsIdle
     return getattr(collection._job_store(), verb)(*args)

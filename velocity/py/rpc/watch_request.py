@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.embedded.watch import Watch
+from velocity.py.api.watch import Watch
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.change_event import ChangeEvent
 
 WAIT_MAX = 1.0  # maximum seconds until a request is answered
@@ -20,7 +20,7 @@ class ServedWatch(Watch):
 
     _ends_with_main_thread = False
 
-    def __init__(self, collection: DirectCollection, filter: Any, since: Any) -> None:
+    def __init__(self, collection: EmbeddedCollection, filter: Any, since: Any) -> None:
         if type(since) is tuple:
             sequence, position = since
             since = sequence if position is None else ChangeEvent("update", "", None, 0, *since)

@@ -15,7 +15,7 @@ import time
 from velocity._core.engine import Request
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.watch_request import WatchRequest
 from velocity.py.runtime.threads import BackgroundThread, native_lock
@@ -41,7 +41,7 @@ def _answer(watch: WatchRequest, request: Request, wait: bool = False) -> bool:
 class _Group:
     """The waiting requests of one collection."""
 
-    def __init__(self, collection: DirectCollection, change_count: int) -> None:
+    def __init__(self, collection: EmbeddedCollection, change_count: int) -> None:
         self.collection = collection
         self.change_count = change_count  # no request was last polled at a lower count
         self.requests: dict[WatchRequest, Request] = {}

@@ -14,9 +14,9 @@ from typing import Any
 from velocity._core.engine import Statements, query_call_parts
 from velocity._core.errors import VelocityError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.backends.embedded import embedded_backend
-from velocity.py.embedded.call_stats import log_slow_query
+from velocity.py.embedded.backend import embedded_backend
+from velocity.py.embedded.collection import EmbeddedCollection
+from velocity.py.embedded.queries import log_slow_query
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.limits import query_memory
 from velocity.py.wire.values import decode_value, decoded
@@ -56,7 +56,7 @@ class PreparedQueries:
         except Exception:
             logger.exception("unexpected error while logging a client's slow query")
 
-    def _query_of(self, payload: bytes) -> tuple[DirectCollection, object, object, object] | None:
+    def _query_of(self, payload: bytes) -> tuple[EmbeddedCollection, object, object, object] | None:
         """Return the collection, filter, sort and fields of a query on an embedded collection."""
         parts = query_call_parts(payload)
         if parts is None:
@@ -66,7 +66,7 @@ class PreparedQueries:
             handle = handle_of(self._db, *collection)
         except VelocityError:  # it was dropped, or the database was closed
             return None
-        return (handle, filter, sort, fields) if isinstance(handle, DirectCollection) else None
+        return (handle, filter, sort, fields) if isinstance(handle, EmbeddedCollection) else None
 
 
 def _limit_of(call: dict[str, Any]) -> Any:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.wire.addresses import Address, address_of
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from velocity._core.engine import FastPathHandler, Request, SocketServer
 from velocity._core.errors import PermissionDeniedError, UnavailableError, VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import embedded_backend
 from velocity.py.config.tls import TLSConfig
+from velocity.py.embedded.backend import embedded_backend
 from velocity.py.rpc.session import QueueIsIdle, Session
 from velocity.py.rpc.watch_request import WatchIsIdle
 from velocity.py.runtime.shutdown import stop_at_exit

@@ -16,9 +16,9 @@ from typing import Protocol
 from velocity._core.engine import FastPathHandler
 from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import engine_of
 from velocity.py.config.access import may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.embedded.backend import engine_of
 from velocity.py.rpc.deadline import serve_client
 from velocity.py.rpc.dispatch import Execute, execute
 from velocity.py.rpc.session import Session

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import embedded_backend, engine_of
+from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.wire.features import OFFERED
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD

@@ -15,10 +15,10 @@ from velocity._core.engine import Engine, detect_fork
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.client.remote import RemoteCollection
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.runtime.threads import native_lock
 from velocity.py.shared.guest import SharedBackend, SharedPool, anchored
 from velocity.py.shared.owner import own
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
 
 
-class OwnerCollection(DirectCollection):
+class OwnerCollection(EmbeddedCollection):
     """In a child, the core's methods forward to `_moved`, and all others through `_intercept`."""
 
     __slots__ = ()

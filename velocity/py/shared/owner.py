@@ -14,8 +14,8 @@ from typing import Any
 from velocity._core.engine import after_fork, detect_fork, recovered_sequence
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import EmbeddedBackend, engine_of
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend, engine_of
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.server.welcome import instance_of
 from velocity.py.shared.outcomes import create_marks

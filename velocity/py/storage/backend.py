@@ -21,11 +21,11 @@ from velocity._core.errors import (
 )
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.dry_run import validate_ops
 from velocity.py.embedded.metadata import pack
 from velocity.py.language.arguments import sort_of
 from velocity.py.records.enums import Consistency

@@ -17,7 +17,7 @@ from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import SchemaError, UnavailableError, UniqueError
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
-from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.storage.pending import definition_of, with_violations
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.storage.reads import records_by_id

@@ -31,7 +31,7 @@ from velocity.py.wire.values import encoded
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
     from velocity.py.api.collection import Collection
-    from velocity.py.embedded.watch import Watch
+    from velocity.py.api.watch import Watch
 
 Claimed = list[Any]  # id, topic, body, priority, attempts, fence
 

@@ -33,6 +33,7 @@ from velocity.py.api.collection import (
     SearchFields,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
+from velocity.py.api.indexes import IndexFields
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed.claims import Claim, Upsert, run_as, take
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
@@ -41,7 +42,6 @@ from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.updates import stored_array_filters, stored_update
 from velocity.py.api.usage import checks_arguments
-from velocity.py.embedded.indexes import IndexFields
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part

@@ -11,7 +11,7 @@ from velocity._core.document import Document
 from velocity._core.engine import CASResult, QueryResult
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.watch import Watch
+    from velocity.py.api.watch import Watch
     from velocity.py.records.change_event import ChangeEvent, ChangeKind
 
 T = TypeVar("T")

@@ -23,7 +23,7 @@ from velocity.py.cli.common.options import (
     add_json,
 )
 from velocity.py.cli.common.table import on_terminal, one_line, print_table
-from velocity.py.embedded.call_stats import quantile
+from velocity.py.monitoring.call_stats import quantile
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import ALIASES

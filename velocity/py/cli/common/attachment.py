@@ -15,10 +15,10 @@ from typing import Any
 from velocity._core.engine import directory_owner
 from velocity._core.errors import VelocityError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import EmbeddedBackend, engine_of
 from velocity.py.cli.common.database import open_database, through_node, through_owner
 from velocity.py.cli.common.options import address_of_server, data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
+from velocity.py.embedded.backend import EmbeddedBackend, engine_of
 
 # The statistics that are the same in every process, because they are read from the files.
 STORED = frozenset((

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from velocity.py.embedded.call_stats import quantile
+from velocity.py.monitoring.call_stats import quantile
 
 # Name -> seconds that the range covers, and seconds per point.
 RANGES = {"5m": (300, 2), "1h": (3600, 20), "6h": (21_600, 120), "24h": (86_400, 480)}

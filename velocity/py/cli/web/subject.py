@@ -10,11 +10,11 @@ from typing import Any
 
 from velocity import __version__
 from velocity._core.errors import DatabaseClosedError, UnavailableError
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cli.common.attachment import STORED, Attachment
 from velocity.py.cli.common.database import check_exists
 from velocity.py.cli.common.errors import InputError
 from velocity.py.client.remote import RemoteBackend
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.monitoring.measured import figures
 from velocity.py.records.results import Health
 from velocity.py.shared.owner import SOCKET

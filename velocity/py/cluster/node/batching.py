@@ -13,12 +13,12 @@ from typing import Any
 
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock
-from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.cluster.node.admission import REMOVALS, admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.rpc.fast_arguments import WRITES
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.connection import ClientConnection
@@ -54,7 +54,7 @@ class RequestBatcher:
         self._needs_extra_acks, self._is_ready = needs_extra_acks, is_ready
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         # The replica's handles of replicated collections.
-        self._handles: dict[str, DirectCollection] = {}
+        self._handles: dict[str, EmbeddedCollection] = {}
         self._burst = _Burst()
 
     def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
@@ -97,7 +97,7 @@ class RequestBatcher:
         self._burst.checked = False
         self._node.drive_if_pending()
 
-    def _find(self, name: str, number: int) -> DirectCollection | None:
+    def _find(self, name: str, number: int) -> EmbeddedCollection | None:
         """Return the replica's handle, or None if the collection is not written through the log.
 
         Raises NotFoundError if it was dropped or renamed.

@@ -17,11 +17,11 @@ from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, StorageError
 from velocity._core.waiting import steady_clock
-from velocity.py.backends.embedded import engine_of
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.embedded.backend import engine_of
 from velocity.py.runtime.files import DISK_FULL
 
 logger = logging.getLogger("velocity")

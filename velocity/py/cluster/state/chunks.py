@@ -9,7 +9,7 @@ import secrets
 from typing import Any
 
 from velocity.py.api.methods import MERGE
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decoded_down_to, encoded
 
 CHUNK_SIZE = 1 << 20  # bytes; small enough that one entry does not delay others for long
@@ -38,7 +38,7 @@ def split_call(call: bytes, node: str) -> list[bytes]:
 class ChunkStore:
     """The chunks that a node has received, stored in the internal collection `meta`."""
 
-    def __init__(self, meta: DirectCollection) -> None:
+    def __init__(self, meta: EmbeddedCollection) -> None:
         self._meta = meta
 
     def add(
@@ -60,7 +60,7 @@ class ChunkStore:
         ops = [("delete", self._meta, each.id, None, None, None) for each in stored]
         self._meta._engine.apply(ops)
 
-    def copy_from(self, source: DirectCollection) -> None:
+    def copy_from(self, source: EmbeddedCollection) -> None:
         """Copy the chunks from another node's snapshot."""
         for chunk in source.scan(prefix=PREFIX):
             self._meta.put(chunk.id, chunk.fields)

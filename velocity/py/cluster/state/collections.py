@@ -9,7 +9,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import Sorter
 from velocity._core.errors import ConsistencyError
-from velocity.py.backends.direct import DirectCollection
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.embedded.streams import Test
 from velocity.py.language.arguments import Sort
@@ -24,7 +24,7 @@ def replicated_output() -> ConsistencyError:
     )
 
 
-class ReplicaCollection(DirectCollection):
+class ReplicaCollection(EmbeddedCollection):
     """A collection that only the log changes.
 
     The order of an index among equal keys, that of a scan, and the choice of a plan differ between

@@ -24,12 +24,12 @@ from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call, Target
-from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
 from velocity.py.cluster.state.history import per_node_base
 from velocity.py.config.settings import Config
 from velocity.py.embedded import indexes
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata, unpack
 from velocity.py.records.enums import Consistency
@@ -59,7 +59,7 @@ class EventualConfig(Config):
         return {**super().engine_settings(), "monotonic_stamps": True, "soft_limit": True}
 
 
-class EventualCollection(DirectCollection):
+class EventualCollection(EmbeddedCollection):
     """A collection that all nodes have, and that each writes independently."""
 
     __slots__ = ()
@@ -102,7 +102,7 @@ class EventualBackend(EmbeddedBackend):
         self.sequence_base = per_node_base(self.engine)
         self._tombstone = {"node": node}
         self.numbers: dict[str, int] = {}  # of the collections, the same on all nodes
-        self.clock_records: dict[str, DirectCollection] = {}  # by the name of the collection
+        self.clock_records: dict[str, EmbeddedCollection] = {}  # by the name of the collection
 
     def require_alone(self, what: str, collection: str) -> None:
         if not self.alone:
@@ -217,11 +217,11 @@ class EventualDatabase(VelocityDB):
         self.backend.clock_records[name] = self.documents(records)
         self.backend.numbers[name] = number
 
-    def documents(self, name: str) -> DirectCollection:
+    def documents(self, name: str) -> EmbeddedCollection:
         """The handle of a collection, for calls of the core."""
         return direct(self[name])
 
-    def clock_records(self, name: str) -> DirectCollection:
+    def clock_records(self, name: str) -> EmbeddedCollection:
         """The companion collection with a collection's clock records."""
         return self.backend.clock_records[name]
 
@@ -264,7 +264,7 @@ class EventualDatabase(VelocityDB):
                 self.backend.clock_records.pop(name, None)
         self.own.put(NUMBERS, self.numbers)
 
-    def _define(self, collection: DirectCollection, wanted: Metadata) -> None:
+    def _define(self, collection: EmbeddedCollection, wanted: Metadata) -> None:
         """Set the schema and the indexes, even if documents violate them."""
         there = read_metadata(collection)
         if there.get("schema") != wanted.get("schema"):
@@ -288,7 +288,7 @@ class EventualDatabase(VelocityDB):
                 )
 
     @contextmanager
-    def reindexed(self, collection: DirectCollection) -> Iterator[None]:
+    def reindexed(self, collection: EmbeddedCollection) -> Iterator[None]:
         """Drop the indexes for the block, then rebuild those that accept all documents."""
         wanted = read_metadata(collection)
         for index in wanted.get("indexes", ()):

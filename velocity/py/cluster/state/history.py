@@ -20,8 +20,8 @@ from velocity._core.document import Document
 from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import HistoryLostError, QueryError
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.direct import DirectCollection, direct
-from velocity.py.embedded.watch import MakeEvent
+from velocity.py.api.watch import MakeEvent
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
 
@@ -62,7 +62,7 @@ class Tip(NamedTuple):
     """The end of a replica's history."""
 
     db: VelocityDB
-    meta: DirectCollection
+    meta: EmbeddedCollection
     first: int  # the frame of the first marker that begins a valid history
     frame: int
     applied: int  # the sequence number that follows the last applied entry
@@ -147,7 +147,7 @@ class _Feed:
     """The changes of a collection in one open replica, and the markers of their batches."""
 
     def __init__(
-        self, history: History, tip: Tip, collection: DirectCollection, filter: Any, sequence: int
+        self, history: History, tip: Tip, collection: EmbeddedCollection, filter: Any, sequence: int
     ) -> None:
         self.db, self._collection = tip.db, collection
         self._filter = None if filter is None else collection._filter(filter)
@@ -202,13 +202,13 @@ class ReplicaReader:
     """The interface of the core's ChangeReader, for a collection of a replica.
 
     It delivers the changes of an entry once all of it is applied. An interrupt loses no event
-    (embedded/watch.py): each step is stored with no call in between.
+    (api/watch.py): each step is stored with no call in between.
     """
 
     def __init__(
         self,
         history: History,
-        collection: DirectCollection,
+        collection: EmbeddedCollection,
         since: int | None,
         position: int | None,
         filter: Any,

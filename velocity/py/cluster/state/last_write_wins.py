@@ -17,10 +17,10 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
 from velocity._core.errors import ConflictError, SchemaError
-from velocity.py.backends.direct import DirectCollection
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decode_value, encode_value
 
 logger = logging.getLogger("velocity")
@@ -152,7 +152,7 @@ class Merger:
                 self._drop(clock_records, batch)
         self._collected_to = limit
 
-    def _drop(self, collection: DirectCollection, documents: Sequence[Document]) -> None:
+    def _drop(self, collection: EmbeddedCollection, documents: Sequence[Document]) -> None:
         """Delete the documents that are unchanged, without writing tombstones."""
         ops = [("delete", collection, each.id, None, None, each._stamp) for each in documents]
         try:
@@ -191,7 +191,7 @@ class Merger:
                 yield Write(tombstone.id, clock, node)
 
     def _drop_deleted(
-        self, name: str, theirs: DirectCollection, watermarks: Mapping[str, int]
+        self, name: str, theirs: EmbeddedCollection, watermarks: Mapping[str, int]
     ) -> None:
         """Delete the documents that are missing from a snapshot because they were deleted.
 

@@ -18,7 +18,6 @@ from typing import Any
 
 from velocity._core.engine import Engine, catalog_version
 from velocity.py.api.methods import MERGE
-from velocity.py.backends.direct import direct
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
@@ -29,6 +28,7 @@ from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_
 from velocity.py.cluster.state.outbox import Payload
 from velocity.py.cluster.state.replica import APPLIED, Replica, Reply, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
+from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted
 from velocity.py.wire.values import encoded

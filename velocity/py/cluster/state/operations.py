@@ -17,11 +17,11 @@ from velocity._core.errors import ConflictError, CorruptionError, QueryError, Ve
 from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.filtered_writes import CompiledUpdate
-from velocity.py.backends.direct import DirectCollection
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_closed
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.failures import is_local
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
 from velocity.py.rpc.session import Session, handle_of
@@ -47,7 +47,7 @@ class Pause(NamedTuple):
 class Operations:
     """The operations on one open replica. `meta` is its internal collection."""
 
-    def __init__(self, db: VelocityDB, meta: DirectCollection) -> None:
+    def __init__(self, db: VelocityDB, meta: EmbeddedCollection) -> None:
         self._db, self._meta = db, meta
         self._log_only: dict[str, Callable[..., Any]] = {
             CLAIM: self._claim,

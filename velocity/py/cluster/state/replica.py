@@ -38,8 +38,6 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS
-from velocity.py.backends.direct import direct
-from velocity.py.backends.embedded import embedded_backend, engine_of
 from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
@@ -56,6 +54,8 @@ from velocity.py.cluster.state.replica_backend import (
     stage,
     swap,
 )
+from velocity.py.embedded.backend import embedded_backend, engine_of
+from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
 from velocity.py.rpc.deadline import bounded
 from velocity.py.runtime.uninterrupted import uninterrupted

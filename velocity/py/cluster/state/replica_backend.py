@@ -10,15 +10,15 @@ from velocity._core.engine import CollectionBase, Engine, make_directory, skip_c
 from velocity._core.errors import ConsistencyError, NotFoundError
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
-from velocity.py.backends.direct import DirectCollection
-from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.api.watch import MakeEvent
 from velocity.py.backup.create import open_backup
 from velocity.py.backup.restore import CACHE
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.history import History, ReplicaReader
 from velocity.py.config.settings import Config
-from velocity.py.embedded.watch import MakeEvent
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 from velocity.py.values.clock import fixed_time
@@ -58,7 +58,7 @@ class ReplicaBackend(EmbeddedBackend):
 
     def change_reader(
         self,
-        collection: DirectCollection,
+        collection: EmbeddedCollection,
         since: int | None,
         position: int | None,
         filter: Any,

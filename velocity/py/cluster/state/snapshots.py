@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.direct import direct
-from velocity.py.backends.embedded import engine_of
 from velocity.py.backup.create import open_backup
+from velocity.py.embedded.backend import engine_of
+from velocity.py.embedded.collection import direct
 from velocity.py.runtime.files import retry_interrupted
 
 logger = logging.getLogger("velocity")

@@ -16,9 +16,9 @@ from velocity._core.foreign import plain
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Level, Objects
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
-from velocity.py.backends.embedded import engine_of
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.claims import key_of
@@ -29,7 +29,7 @@ from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
-from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.embedded.backend import engine_of
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.rpc.backend import RpcBackend

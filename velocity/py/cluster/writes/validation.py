@@ -18,12 +18,12 @@ from velocity.py.api.backend import Op
 from velocity.py.api.batch import WRITES, checked
 from velocity.py.api.bulk import id_and_fields, id_list
 from velocity.py.api.collection import Collection
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.methods import Method
 from velocity.py.api.swap import checked_swap
 from velocity.py.api.transact import checked_condition
-from velocity.py.backends.embedded import EmbeddedBackend
 from velocity.py.config.settings import Config
-from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.language.arguments import has_operators
 from velocity.py.language.operators.paths import LIST_FILL_MAX, list_position
 from velocity.py.language.updates import read_update

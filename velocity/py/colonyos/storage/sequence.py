@@ -16,7 +16,7 @@ from time import time_ns
 from velocity._core.engine import after_fork, detect_fork
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.backends.embedded import EmbeddedBackend
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.runtime.threads import released_on_fork
 
 BLOCK = 1_000_000

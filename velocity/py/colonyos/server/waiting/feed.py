@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.errors import VelocityError
-from velocity.py.embedded.watch import Watch
+from velocity.py.api.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 
 _log = logging.getLogger("velocity.colonyos")

@@ -16,7 +16,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column, put_rows
 from velocity._core.errors import QueryError, SchemaError
-from velocity.py.embedded.nested_arrays import bitmap, nested_array
+from velocity.py.api.nested_arrays import bitmap, nested_array
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.extras import missing_extra

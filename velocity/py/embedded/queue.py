@@ -23,7 +23,7 @@ from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import decoded
 
 if TYPE_CHECKING:
-    from velocity.py.backends.direct import DirectCollection
+    from velocity.py.embedded.collection import EmbeddedCollection
 
 
 class _NeedsConversion(Exception):
@@ -48,7 +48,7 @@ def _interrupt(waiter: JobWaiter) -> None:
 class EngineJobStore(JobStore):
     """Uses the engine's clock and its waiters, and leaves writes to the collection's backend."""
 
-    jobs: DirectCollection
+    jobs: EmbeddedCollection
     wait_slice = 4.0
 
     def _encoder(self, verb: str) -> CallEncoder:
@@ -72,7 +72,7 @@ class EngineJobStore(JobStore):
 class DirectJobStore(EncodedJobStore, EngineJobStore):
     """For an engine that is the entire database. JobStore executes what the core declines."""
 
-    def __init__(self, jobs: DirectCollection) -> None:
+    def __init__(self, jobs: EmbeddedCollection) -> None:
         super().__init__(jobs)
         self._encode = {verb: self._encoder(verb).encode for verb in VERBS}
 

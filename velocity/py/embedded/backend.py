@@ -21,11 +21,11 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.backends.direct import DirectCollection, direct
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.dry_run import validate_ops
+from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import pack, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
@@ -35,8 +35,8 @@ from velocity.py.records.enums import Consistency
 from velocity.py.runtime.shutdown import end_daemons_quietly
 
 if TYPE_CHECKING:
+    from velocity.py.api.watch import MakeEvent, Watch
     from velocity.py.backup.create import BackupReport, Summary
-    from velocity.py.embedded.watch import MakeEvent, Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.schema.definition import Schema
@@ -86,7 +86,7 @@ class EmbeddedBackend(Backend):
     sequence_base = 0  # added to the sequence numbers of change streams
 
     def __init__(
-        self, config: Config, collection_type: type[DirectCollection] = DirectCollection
+        self, config: Config, collection_type: type[EmbeddedCollection] = EmbeddedCollection
     ) -> None:
         self.engine = open_handle(config)
         self.engine.default = self.default = config.default
@@ -139,7 +139,7 @@ class EmbeddedBackend(Backend):
         handle = (self.whole or self).collection(name)
         return handle._inner if type(handle) is ProxyCollection else handle
 
-    def local_collection(self, name: str) -> DirectCollection:
+    def local_collection(self, name: str) -> EmbeddedCollection:
         """A new handle of a collection in this engine."""
         handle = self._collection_type(self.engine, name)
         handle._backend = self
@@ -235,13 +235,13 @@ class EmbeddedBackend(Backend):
         filter: Mapping[str, Any] | None,
         since: int | ChangeEvent | None,
     ) -> Watch:
-        from velocity.py.embedded.watch import Watch
+        from velocity.py.api.watch import Watch
 
         return Watch(direct(collection), filter, since)
 
     def change_reader(
         self,
-        collection: DirectCollection,
+        collection: EmbeddedCollection,
         since: int | None,
         position: int | None,
         filter: Any,

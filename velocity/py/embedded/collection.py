@@ -1,4 +1,4 @@
-"""DirectCollection: the handle of an embedded collection.
+"""EmbeddedCollection: the handle of an embedded collection.
 
 The core's methods come first in its method resolution order, so `get`, `put`, `find` and the other
 frequent calls run in C without a Python frame. Everything else is inherited from Collection.
@@ -16,20 +16,20 @@ from velocity._core.limits import remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
-from velocity.py.embedded.queries import Queries
+from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import Project
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
-    from velocity.py.embedded.watch import MakeEvent
+    from velocity.py.api.watch import MakeEvent
     from velocity.py.records.search_hit import SearchHit
 
 T = TypeVar("T")
 
 
-class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` is not a dict's
+class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # `update` is not a dict's
     """A collection of an engine in this process."""
 
     __slots__ = ("_backend",)
@@ -55,7 +55,7 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return bool(read_metadata(self).get("shard", True))
 
     def _job_store(self) -> JobStore:
-        from velocity.py.backends.direct_queue import DirectJobStore, EngineJobStore
+        from velocity.py.embedded.queue import DirectJobStore, EngineJobStore
 
         return (DirectJobStore if self._backend.transaction_engine else EngineJobStore)(self)
 
@@ -81,7 +81,7 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
         return search(self, text, fields, limit)
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
-        from velocity.py.embedded.columns import names_needed
+        from velocity.py.api.columns import names_needed
 
         if not isinstance(filter, Mapping):
             return self, filter
@@ -98,7 +98,7 @@ class DirectCollection(Queries, Collection):  # type: ignore[misc]  # `update` i
             return load(self)
 
 
-def direct(collection: Collection) -> DirectCollection:
+def direct(collection: Collection) -> EmbeddedCollection:
     """Narrow the type of a handle that an embedded backend has made."""
-    assert isinstance(collection, DirectCollection)
+    assert isinstance(collection, EmbeddedCollection)
     return collection

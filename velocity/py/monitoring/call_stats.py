@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import logging
-import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from velocity._core.engine import TIME_BOUNDS, Engine, call_times, count_calls, sync_times
-from velocity._core.errors import VelocityError
-
-if TYPE_CHECKING:
-    from velocity.py.embedded.queries import Queries
 
 logger = logging.getLogger("velocity")
 
@@ -48,15 +43,6 @@ def quantile(times: Sequence[int], part: float) -> float:
     return 0.0
 
 
-def log_slow_query(
-    collection: Queries, call: str, seconds: float, what: Any, sort: Any, limit: Any
-) -> None:
-    """Log and record a slow query. `what` is its filter, pipeline or search text."""
-    plan = _plan(collection, what, sort, limit)
-    entry = report_slow_query(collection.name, call, seconds, what, sort, plan)
-    collection._engine.root.slow.appendleft(entry)  # type: ignore[attr-defined]  # an OpenEngine
-
-
 def report_slow_query(
     name: str, call: str, seconds: float, what: Any, sort: Any, plan: str
 ) -> dict[str, Any]:
@@ -76,22 +62,3 @@ def report_slow_query(
         "sort": sort and repr(sort),
         "plan": plan,
     }
-
-
-def _plan(collection: Queries, what: Any, sort: Any, limit: Any) -> str:
-    """Describe the plan of a query."""
-    if isinstance(what, list) and what and isinstance(what[0], Mapping):
-        what = what[0].get("$match", {})  # the first stage of a pipeline
-    if isinstance(what, str):
-        return "full-text index"
-    is_valid = isinstance(limit, int) and 0 <= limit <= sys.maxsize  # failed calls are logged too
-    try:
-        plan = collection._plan_of(what, sort, limit if is_valid else None)
-    except VelocityError as error:  # the query is invalid, or the collection was dropped
-        return f"unavailable ({error})"
-    names = " and ".join(source.index.name for source in plan.sources)
-    if names:
-        access = f"{'indexes' if len(plan.sources) > 1 else 'index'} {names}"
-    else:
-        access = "id lookup" if plan.kind == "id" else "full collection scan"
-    return f"{access} ({plan.why})" if plan.why else access

@@ -1,1 +1,0 @@
-"""Implementations of Backend that run in this process."""
