@@ -16,7 +16,7 @@ from velocity import BatchOperation
 from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.members import REPLICA_META, Members
-from velocity.py.cluster.state.closed import closed_part, is_closed_filter
+from velocity.py.cluster.state.closed import deterministic_part, is_deterministic_filter
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.wire.values import decoded, encoded
 
@@ -121,8 +121,8 @@ def test_replica_rejects_a_call_outside_the_closed_list(tmp_path):
     ],
 )
 def test_closed_part_of_a_filter(filter, part):
-    assert is_closed_filter(filter) is (part is None)
-    assert closed_part(filter) == (filter if part is None else part)
+    assert is_deterministic_filter(filter) is (part is None)
+    assert deterministic_part(filter) == (filter if part is None else part)
 
 
 @pytest.mark.slow

@@ -17,15 +17,17 @@ def names_in_row(title: str) -> set[str]:
 
 
 def test_the_closed_calls_are_listed():
-    always = {METHODS[name].wire for name in closed.ALWAYS_CLOSED}
+    always = {METHODS[name].wire for name in closed.DETERMINISTIC_CALLS}
     assert names_in_row("Calls with any arguments") == always
-    possible = {each.wire for name, each in METHODS.items() if closed.is_closed(name, (), {})}
+    possible = {
+        each.wire for name, each in METHODS.items() if closed.is_deterministic(name, (), {})
+    }
     assert names_in_row("Calls with only closed updates, and no filters") == possible - always
 
 
 def test_the_closed_operators_are_listed():
     assert names_in_row("Operators of a closed update") == closed.UPDATE_OPERATORS
-    assert names_in_row("Operators of a closed filter") == closed.FILTER_OPERATORS
+    assert names_in_row("Operators of a deterministic filter") == closed.FILTER_OPERATORS
 
 
 def test_the_operations_that_exist_only_in_the_log_are_listed():

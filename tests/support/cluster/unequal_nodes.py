@@ -33,10 +33,10 @@ def apply_random_pipelines_everywhere(set_attribute):
 
     Other pipelines are not: one that names a time zone would make n3 differ, too.
     """
-    original = closed.is_closed_update
+    original = closed.is_deterministic_update
     set_attribute(
         closed,
-        "is_closed_update",
+        "is_deterministic_update",
         lambda update, *rest: "$rand" in repr(update) or original(update, *rest),
     )
     accepts = Validator.accepts

@@ -24,7 +24,13 @@ from velocity.py.client.fast_path import result_of
 from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import NAME_LEASE
-from velocity.py.rpc.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
+from velocity.py.rpc.fast_arguments import (
+    BY_ONE_ID,
+    UNCHANGED,
+    WRITES,
+    edit_arguments,
+    fast_arguments,
+)
 from velocity.py.runtime.runner import Runner
 from velocity.py.values.ids import new_id
 from velocity.py.wire.errors import error_of
@@ -46,7 +52,7 @@ class RemoteRunner(Runner):
     def send(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
-        if of is self._handle and name in ("batch", "transact") and _can_send(args, kwargs):
+        if of is self._handle and METHODS[name].takes_operations and _can_send(args, kwargs):
             return self._call(METHODS[name], args, kwargs)
         return None
 
@@ -151,12 +157,12 @@ class RemoteCollectionRunner(RemoteRunner):
             return self._ask_on(line, name, args, kwargs, True)
         if name in _BY_ONE_ID and not (kwargs or documents._calls_only):
             return self._ask(name, args, kwargs)
-        if name.endswith("_many") and not _can_send(args, kwargs):
+        if METHODS[name].by_id == "many" and not _can_send(args, kwargs):
             return None
         if (fast := fast_arguments(name, args, kwargs)) is not None:
             if not documents._calls_only:
                 return self._ask(name, *fast)
-            if name in documents.IN_TASKS:
+            if name in BY_ONE_ID:
                 return documents.ask_in_task(self, name, *fast)
         if not _can_send(args, kwargs):
             return None
@@ -192,7 +198,7 @@ class RemoteCollectionRunner(RemoteRunner):
 
     def _ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Awaitable[Any]:
         """Like Documents.ask. The result must be awaited at once."""
-        reads = verb == "get" or verb == "get_many"
+        reads = verb not in WRITES and verb != "edit"
         loop_pool = self._loops.current(self._pool)
         if loop_pool is None or (line := loop_pool.pipeline(reads)) is None:
             return self._ask_in_turn(loop_pool, verb, args, kwargs, reads)
@@ -239,6 +245,6 @@ class RemoteCollectionRunner(RemoteRunner):
                 self._backend.writes.count += 1
 
 
-_BY_ONE_ID = {name for name in UNCHANGED if not name.endswith("_many")}
+_BY_ONE_ID = UNCHANGED & BY_ONE_ID
 # The methods whose arguments or results are not sent as they are.
 _CONVERTED = {name: f"_{name}" for name in ("add", "find", "get", "pop", "update")}

@@ -13,7 +13,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.backend import DocumentCalls, RpcCollection
-from velocity.py.rpc.fast_arguments import fast_arguments
+from velocity.py.rpc.fast_arguments import BY_ONE_ID, WRITES, fast_arguments
 from velocity.py.runtime.runner import Runner
 
 
@@ -29,7 +29,7 @@ class ReplicatedRunner(Runner):
     def send(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
-        fast = fast_arguments(name, args, kwargs) if name in self._documents.IN_TASKS else None
+        fast = fast_arguments(name, args, kwargs) if name in WRITES and name in BY_ONE_ID else None
         return None if fast is None else self._documents.ask_in_task(self, name, *fast)
 
 

@@ -29,7 +29,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS
 from velocity.py.api.signatures import ByName, method_signature
-from velocity.py.api.usage import check_arguments
+from velocity.py.api.usage import CHECKS, check_arguments
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.runtime.runner import Runner
@@ -41,7 +41,7 @@ S = TypeVar("S", covariant=True)
 SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 _DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
-_CHECKED = _DOCUMENT_WRITES | {"find", "find_one"}
+_CHECKED = _DOCUMENT_WRITES | CHECKS.keys()
 
 Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.usage import forwarder
 from velocity.py.api.filtered_writes import CompiledUpdate
+from velocity.py.api.methods import Access, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import new_document
 
@@ -22,12 +23,14 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 
+_TAKE_PAIRS = method_names(by_id="many", access=Access.WRITE, removes=False)
+
 
 def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bool:
     """Whether a call of a collection's method can be sent as it is."""
     if name == "update":
         return "upsert" not in kwargs
-    if name in ("insert_many", "put_many"):
+    if name in _TAKE_PAIRS:
         return not isinstance(args[0] if args else kwargs.get("pairs"), Mapping)
     return True
 

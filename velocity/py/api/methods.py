@@ -7,12 +7,12 @@ keyword arguments are stored in the Raft log and sent by released clients, so th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import Enum
-from functools import wraps
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from functools import partial, wraps
+from typing import Any, Literal, NamedTuple, ParamSpec, TypeVar
 
 from velocity._core.engine import check_write
 from velocity._core.limits import Limits
@@ -63,6 +63,16 @@ class Method:
         is_property: Whether it is a property.
         internal: Whether it exists only in the protocol, and not as an attribute of the handles.
         bounded: Whether it accepts `timeout`, and stops if its caller is gone.
+        untimed: Whether a server's `query_timeout` is waived, since the request bounds the work.
+        by_id: Whether its first argument addresses `"one"` or `"many"` documents by id.
+        fast_path: Whether the core has a binary request for it.
+        takes_operations: Whether its arguments are operations on several collections.
+        removes: Whether it only removes data, so that a memory limit never rejects it.
+        claims: Whether it returns a document that it has taken, which a cancelled task must get.
+        pinned: Whether it concerns the server that is connected, so that it never fails over.
+        needs_admin: Whether it requires the admin role, whatever its `access`.
+        metric: The kind of call under which `calls` and `slow_queries` report it, if any.
+        queue_verb: The operation on a job queue that it carries, if any.
     """
 
     target: Target
@@ -76,6 +86,16 @@ class Method:
     is_property: bool = False
     internal: bool = False
     bounded: bool = False
+    untimed: bool = False
+    by_id: Literal["one", "many"] | None = None
+    fast_path: bool = False
+    takes_operations: bool = False
+    removes: bool = False
+    claims: bool = False
+    pinned: bool = False
+    needs_admin: bool = False
+    metric: str | None = None
+    queue_verb: str | None = None
 
     @property
     def writes_documents(self) -> bool:
@@ -113,131 +133,176 @@ class Method:
         )
 
 
-_DB, _COLLECTION = Target.DATABASE, Target.COLLECTION
+def _row(target: Target, name: str, access: Access, **columns: Any) -> Method:
+    """Return a row, whose wire name is its name by default."""
+    return Method(target, name, columns.pop("wire", name), access, **columns)
+
+
+def _queue(verb: str, access: Access, **columns: Any) -> Method:
+    name = f"queue_{verb}"
+    return _collection(name, access, wire=f"_{name}", internal=True, queue_verb=verb, **columns)
+
+
+_database, _collection = partial(_row, Target.DATABASE), partial(_row, Target.COLLECTION)
 _READ, _WRITE, _ADMIN = Access.READ, Access.WRITE, Access.ADMIN
 _ONE_CALL = {"push_down": True, "traced": True}
 _ATOMIC = {**_ONE_CALL, "atomic": True}
+_QUERY = {**_ONE_CALL, "bounded": True}
+_CLAIM = {**_ATOMIC, "claims": True}
+_ONE_ID = {**_ONE_CALL, "fast_path": True, "by_id": "one"}
+_MANY_IDS = {**_ONE_ID, "by_id": "many"}
+_BULK = {**_MANY_IDS, "bounded": True, "untimed": True, "metric": "batch"}
+_OPERATIONS = {**_QUERY, "takes_operations": True, "metric": "batch"}
 _DDL = {"changes_catalog": True, "traced": True}
 
 _TABLE = (
     # Documents by id
-    Method(_COLLECTION, "get", "get", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "get_many", "get_many", _READ, **_ONE_CALL),
-    Method(_COLLECTION, "add", "add", _WRITE, traced=True),
-    Method(_COLLECTION, "add_many", None, _WRITE, traced=True, bounded=True),
-    Method(_COLLECTION, "insert", "insert", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "insert_many", "insert_many", _WRITE, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "put", "put", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "put_many", "put_many", _WRITE, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "replace", "replace", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "update", "update", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "delete", "delete", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "delete_many", "delete_many", _WRITE, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "compare_and_swap", "compare_and_swap", _WRITE, **_ATOMIC),
+    _collection("get", _READ, metric="get", **_ONE_ID),
+    _collection("get_many", _READ, metric="get_many", **_MANY_IDS),
+    _collection("add", _WRITE, traced=True, metric="put"),
+    _collection("add_many", _WRITE, wire=None, traced=True, bounded=True),
+    _collection("insert", _WRITE, metric="put", **_ONE_ID),
+    _collection("insert_many", _WRITE, **_BULK),
+    _collection("put", _WRITE, metric="put", **_ONE_ID),
+    _collection("put_many", _WRITE, **_BULK),
+    _collection("replace", _WRITE, metric="put", **_ONE_ID),
+    _collection("update", _WRITE, metric="update", **_ONE_ID),
+    _collection("delete", _WRITE, removes=True, metric="delete", **_ONE_ID),
+    _collection("delete_many", _WRITE, removes=True, **_BULK),
+    _collection("compare_and_swap", _WRITE, atomic=True, metric="compare_and_swap", **_ONE_ID),
     # The mapping protocol
-    Method(_COLLECTION, "__contains__", "__contains__", _READ),
-    Method(_COLLECTION, "__getitem__", "__getitem__", _READ, traced=True),
-    Method(_COLLECTION, "__setitem__", "__setitem__", _WRITE),
-    Method(_COLLECTION, "__delitem__", "__delitem__", _WRITE, traced=True),
-    Method(_COLLECTION, "__len__", "__len__", _READ, push_down=True),
-    Method(_COLLECTION, "__iter__", None, _READ),
-    Method(_COLLECTION, "keys", None, _READ),
-    Method(_COLLECTION, "values", None, _READ),
-    Method(_COLLECTION, "items", None, _READ),
-    Method(_COLLECTION, "pop", "pop", _WRITE, **_ATOMIC),
-    Method(_COLLECTION, "popitem", "popitem", _WRITE, **_ATOMIC),
-    Method(_COLLECTION, "setdefault", "setdefault", _WRITE, **_ONE_CALL),
-    Method(_COLLECTION, "clear", "clear", _WRITE, bounded=True, **_ONE_CALL),
+    _collection("__contains__", _READ, by_id="one"),
+    _collection("__getitem__", _READ, by_id="one", traced=True, metric="get"),
+    _collection("__setitem__", _WRITE, by_id="one"),
+    _collection("__delitem__", _WRITE, by_id="one", removes=True, traced=True, metric="delete"),
+    _collection("__len__", _READ, push_down=True),
+    _collection("__iter__", _READ, wire=None),
+    _collection("keys", _READ, wire=None),
+    _collection("values", _READ, wire=None),
+    _collection("items", _READ, wire=None),
+    _collection("pop", _WRITE, by_id="one", removes=True, **_CLAIM),
+    _collection("popitem", _WRITE, removes=True, **_CLAIM),
+    _collection("setdefault", _WRITE, by_id="one", **_ONE_CALL),
+    _collection("clear", _WRITE, removes=True, **_QUERY),
     # Queries
-    Method(_COLLECTION, "scan", "_begin_scan", _READ),
-    Method(_COLLECTION, "scan_bounds", "_bounds", _READ, internal=True),
-    Method(_COLLECTION, "scan_page", "_page", _READ, internal=True),
-    Method(_COLLECTION, "find", "find", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "find_one", "find_one", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "count", "count", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "distinct", "distinct", _READ, bounded=True, **_ONE_CALL),
+    _collection("scan", _READ, wire="_begin_scan"),
+    _collection("scan_bounds", _READ, wire="_bounds", internal=True),
+    _collection("scan_page", _READ, wire="_page", internal=True),
+    _collection("find", _READ, metric="find", **_QUERY),
+    _collection("find_one", _READ, metric="find", **_QUERY),
+    _collection("count", _READ, metric="count", **_QUERY),
+    _collection("distinct", _READ, **_QUERY),
     # See only_reads.
-    Method(_COLLECTION, "aggregate", "aggregate", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "cursor", None, _READ, traced=True),
-    Method(_COLLECTION, "aggregate_cursor", None, _READ, traced=True),
-    Method(_COLLECTION, "open_cursor", "_open_cursor", _READ, internal=True, bounded=True),
-    Method(_COLLECTION, "read_cursor", "_read_cursor", _READ, internal=True, bounded=True),
-    Method(_COLLECTION, "explain", "explain", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "search", "search", _READ, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "watch", "_changes", _READ),
+    _collection("aggregate", _READ, metric="aggregate", **_QUERY),
+    _collection("cursor", _READ, wire=None, traced=True),
+    _collection("aggregate_cursor", _READ, wire=None, traced=True),
+    _collection("open_cursor", _READ, wire="_open_cursor", internal=True, bounded=True),
+    _collection(
+        "read_cursor", _READ, wire="_read_cursor", internal=True, bounded=True, pinned=True
+    ),
+    _collection("explain", _READ, **_QUERY),
+    _collection("search", _READ, metric="search", **_QUERY),
+    _collection("watch", _READ, wire="_changes"),
     # Writes by filter
-    Method(
-        _COLLECTION, "find_one_and_update", "find_one_and_update", _WRITE, bounded=True, **_ATOMIC
+    _collection(
+        "find_one_and_update", _WRITE, bounded=True, metric="find_one_and_update", **_CLAIM
     ),
-    Method(
-        _COLLECTION, "find_one_and_delete", "find_one_and_delete", _WRITE, bounded=True, **_ATOMIC
-    ),
-    Method(_COLLECTION, "update_where", "update_where", _WRITE, bounded=True, **_ONE_CALL),
-    Method(_COLLECTION, "delete_where", "delete_where", _WRITE, bounded=True, **_ONE_CALL),
+    _collection("find_one_and_delete", _WRITE, bounded=True, removes=True, metric="find", **_CLAIM),
+    _collection("update_where", _WRITE, metric="update", **_QUERY),
+    _collection("delete_where", _WRITE, removes=True, metric="delete", **_QUERY),
     # Columns
-    Method(_COLLECTION, "column", None, _READ, traced=True, bounded=True),
-    Method(_COLLECTION, "to_arrow", None, _READ, traced=True, bounded=True),
-    Method(_COLLECTION, "to_pandas", None, _READ, traced=True, bounded=True),
-    Method(_COLLECTION, "put_arrow", "put_arrow", _WRITE, traced=True, bounded=True),
+    _collection("column", _READ, wire=None, traced=True, bounded=True),
+    _collection("to_arrow", _READ, wire=None, traced=True, bounded=True),
+    _collection("to_pandas", _READ, wire=None, traced=True, bounded=True),
+    _collection("put_arrow", _WRITE, traced=True, bounded=True),
     # A collection's definition
-    Method(_COLLECTION, "name", None, _READ, is_property=True),
-    Method(_COLLECTION, "level", "level", _READ, is_property=True),
-    Method(_COLLECTION, "consistency", "consistency", _READ, is_property=True),
-    Method(_COLLECTION, "change_count", "change_count", _READ, is_property=True),
-    Method(_COLLECTION, "schema", "schema", _READ, is_property=True),
-    Method(_COLLECTION, "indexes", "indexes", _READ, is_property=True),
-    Method(_COLLECTION, "evolve", "evolve", _WRITE, **_DDL),
-    Method(_COLLECTION, "create_index", "create_index", _WRITE, **_DDL),
-    Method(_COLLECTION, "drop_index", "drop_index", _WRITE, **_DDL),
+    _collection("name", _READ, wire=None, is_property=True),
+    _collection("level", _READ, is_property=True),
+    _collection("consistency", _READ, is_property=True),
+    _collection("change_count", _READ, is_property=True),
+    _collection("schema", _READ, is_property=True),
+    _collection("indexes", _READ, is_property=True),
+    _collection("evolve", _WRITE, **_DDL),
+    _collection("create_index", _WRITE, **_DDL),
+    _collection("drop_index", _WRITE, removes=True, **_DDL),
     # Job queues, as in JobStore
-    Method(_COLLECTION, "queue_put", "_queue_put", _WRITE, internal=True),
-    Method(_COLLECTION, "queue_claim", "_queue_claim", _WRITE, internal=True),
-    Method(_COLLECTION, "queue_change", "_queue_change", _WRITE, internal=True),
-    Method(_COLLECTION, "queue_renew", "_queue_renew", _WRITE, internal=True),
-    Method(_COLLECTION, "queue_wait", "_queue_wait", _READ, internal=True, bounded=True),
-    Method(_COLLECTION, "queue_time", "_queue_time", _READ, internal=True),
-    Method(_DB, "queue", None, _WRITE),
-    Method(_DB, "lock", None, _WRITE),
-    Method(_DB, "list_queues", None, _READ),
+    _queue("put", _WRITE),
+    _queue("claim", _WRITE),
+    _queue("change", _WRITE),
+    _queue("renew", _WRITE),
+    _queue("wait", _READ, bounded=True, untimed=True),
+    _queue("time", _READ),
+    _database("queue", _WRITE, wire=None),
+    _database("lock", _WRITE, wire=None),
+    _database("list_queues", _READ, wire=None),
     # The catalog
-    Method(_DB, "collection", "_collection", _READ),
-    Method(_DB, "list_collections", "list_collections", _READ),
-    Method(_DB, "create_collection", "_create_collection", _WRITE, changes_catalog=True),
-    Method(_DB, "rename_collection", "rename_collection", _WRITE, changes_catalog=True),
-    Method(_DB, "drop_collection", "drop_collection", _WRITE, changes_catalog=True),
+    _database("collection", _READ, wire="_collection"),
+    _database("list_collections", _READ),
+    _database("create_collection", _WRITE, wire="_create_collection", changes_catalog=True),
+    _database("rename_collection", _WRITE, changes_catalog=True),
+    _database("drop_collection", _WRITE, changes_catalog=True, removes=True),
     # Batches and transactions
-    Method(_DB, "batch", "batch", _WRITE, bounded=True, **_ONE_CALL),
-    Method(_DB, "transact", "transact", _WRITE, bounded=True, **_ATOMIC),
-    Method(_DB, "transaction", None, _WRITE, atomic=True),
-    Method(_DB, "run_transaction", None, _WRITE),
-    Method(_DB, "commit", "_apply", _WRITE, internal=True),
-    Method(_COLLECTION, "validate", "_fitted", _READ, internal=True),
-    Method(_COLLECTION, "load", "_load", _WRITE, internal=True),
-    Method(_DB, "query", "query", _READ, bounded=True),
-    Method(_DB, "memoize", None, _WRITE),
+    _database("batch", _WRITE, **_OPERATIONS),
+    _database("transact", _WRITE, atomic=True, **_OPERATIONS),
+    _database("transaction", _WRITE, wire=None, atomic=True),
+    _database("run_transaction", _WRITE, wire=None),
+    _database("commit", _WRITE, wire="_apply", internal=True),
+    _collection("validate", _READ, wire="_fitted", internal=True),
+    _collection("load", _WRITE, wire="_load", internal=True, needs_admin=True),  # skips schemas
+    _database("query", _READ, bounded=True),
+    _database("memoize", _WRITE, wire=None),
     # Administration
-    Method(_DB, "config", "_config", _READ, is_property=True),
-    Method(_DB, "capabilities", None, _READ, is_property=True),
-    Method(_DB, "owner", "owner", _READ, is_property=True),
-    Method(_DB, "cluster", "_cluster", _ADMIN, is_property=True),
-    Method(_DB, "closed", None, _READ, is_property=True),
-    Method(_DB, "close", None, _ADMIN),
-    Method(_DB, "stats", "stats", _READ),
-    Method(_DB, "health", "health", _READ),
-    Method(_DB, "calls", "calls", _READ),
-    Method(_DB, "slow_queries", "slow_queries", _READ),
-    Method(_DB, "metrics", None, _READ),
-    Method(_DB, "flush", "flush", _ADMIN, traced=True),
-    Method(_DB, "compact", "compact", _ADMIN, traced=True),
-    Method(_DB, "refresh", "refresh", _ADMIN),
-    Method(_DB, "backup", "_begin_backup", _ADMIN, traced=True),
-    Method(_DB, "read_backup", "_backup", _ADMIN, internal=True),
-    Method(_DB, "expire", "_expire", _WRITE, internal=True),
+    _database("config", _READ, wire="_config", is_property=True),
+    _database("capabilities", _READ, wire=None, is_property=True),
+    _database("owner", _READ, is_property=True),
+    _database("cluster", _ADMIN, wire="_cluster", is_property=True),
+    _database("closed", _READ, wire=None, is_property=True),
+    _database("close", _ADMIN, wire=None),
+    _database("stats", _READ),
+    _database("health", _READ),
+    _database("calls", _READ),
+    _database("slow_queries", _READ),
+    _database("metrics", _READ, wire=None),
+    _database("flush", _ADMIN, traced=True),
+    _database("compact", _ADMIN, traced=True),
+    _database("refresh", _ADMIN),
+    _database("backup", _ADMIN, wire="_begin_backup", traced=True),
+    _database("read_backup", _ADMIN, wire="_backup", internal=True, pinned=True),
+    _database("expire", _WRITE, wire="_expire", internal=True, removes=True),
 )
 
 METHODS = {method.name: method for method in _TABLE}
 """The `Method` that describes each database and collection method, by name."""
 WIRE_METHODS = {method.wire: method for method in _TABLE if method.wire is not None}
+
+# The calls of `db.cluster`. Each is sent as the first argument of the method "cluster".
+_CLUSTER_TABLE = (
+    _database("members", _READ),
+    _database("leader", _READ),
+    _database("lags", _READ),
+    _database("number", _READ),
+    _database("identify", _READ, needs_admin=True),
+    _database("check", _READ, needs_admin=True),
+    _database("add", _ADMIN),
+    _database("remove", _ADMIN),
+    _database("leave", _ADMIN, pinned=True),
+    _database("transfer", _ADMIN),
+    _database("resync", _ADMIN),
+)
+CLUSTER_OPERATIONS = {operation.name: operation for operation in _CLUSTER_TABLE}
+
+
+def operation_of(method: Method, args: Sequence[Any]) -> Method:
+    """Return the row that describes a call: that of its cluster operation, or else its method."""
+    if method.name == "cluster" and args and isinstance(args[0], str):
+        return CLUSTER_OPERATIONS.get(args[0], method)
+    return method
+
+
+def method_names(**columns: object) -> frozenset[str]:
+    """Return the names of the methods that have these values in their columns."""
+    return frozenset(each.name for each in _TABLE if columns.items() <= vars(each).items())
+
 
 # The Raft log also carries the writes of eventual collections. No client may send this call.
 MERGE = "_merge"

@@ -10,8 +10,6 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.methods import Call, Target
 from velocity.py.runtime.extras import missing_extra
 
-_ITEM_CALLS = {"__getitem__": "get", "__delitem__": "delete"}
-
 
 class Tracer:
     """Runs calls within spans. Raises ConfigError if the library is not installed."""
@@ -32,7 +30,9 @@ class Tracer:
         """
         if not call.method.traced:
             return run(call)
-        name = _ITEM_CALLS.get(call.method.name, call.method.name)
+        name = call.method.name
+        if name.startswith("__"):  # `users[id]` is a `get`
+            name = call.method.metric or name
         attributes = {"db.system.name": "velocitydb", "db.operation.name": name}
         if call.method.target is Target.COLLECTION:
             attributes["db.collection.name"] = call.handle.name

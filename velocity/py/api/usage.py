@@ -20,7 +20,7 @@ def _check_each_added(documents: Any) -> None:
 
 
 # By method: the position and keyword of an argument, and its check.
-_CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
+CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
     "add": (0, "fields", check_added),
     "add_many": (0, "documents", _check_each_added),
     "find": (1, None, partial(check_positional_sort, "find")),
@@ -34,15 +34,15 @@ _CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
 @forwarder
 def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Warn about the arguments of a call of this method of Collection."""
-    if name in _CHECKS:
-        position, keyword, check = _CHECKS[name]
+    if name in CHECKS:
+        position, keyword, check = CHECKS[name]
         check(args[position] if position < len(args) else keyword and kwargs.get(keyword))
 
 
 def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
     """Make a method warn like that of Collection. It may take a collection's name first."""
     name = function.__name__
-    if name not in _CHECKS:
+    if name not in CHECKS:
         return function
     skipped = 2 if function.__code__.co_varnames[1] == "collection" else 1
 

@@ -41,10 +41,6 @@ LARGE = 16 << 20  # bytes; a longer message may contain an oversized document
 class Documents(FastPathClient):
     """The DocumentCalls of one collection on a server."""
 
-    IN_TASKS = frozenset(
-        {"compare_and_swap", "delete", "get", "insert", "put", "replace", "update"}
-    )
-
     backend: RemoteBackend
 
     def __init__(self, backend: RemoteBackend, collection: Collection) -> None:
@@ -58,7 +54,7 @@ class Documents(FastPathClient):
         pool, reads = self.backend.pool, verb not in WRITES and verb != "edit"
         if not reads:
             self.backend.writes.count += 1
-        if verb.endswith("_many"):
+        if verb != "edit" and METHODS[verb].by_id == "many":
             args = tuple(_replayable(each) for each in args)
             kwargs = {name: _replayable(each) for name, each in kwargs.items()}
         end = None

@@ -24,7 +24,7 @@ from velocity._core.limits import remaining, timeout_error
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
-from velocity.py.api.methods import METHODS, Method
+from velocity.py.api.methods import METHODS, Method, operation_of
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
 from velocity.py.backup.create import BackupReport
@@ -47,9 +47,6 @@ from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
-
-# The cluster operations that change nothing.
-QUERIES = ("members", "leader", "lags", "number", "check")
 
 
 class RemoteBackend(RpcBackend):
@@ -107,11 +104,10 @@ class RemoteBackend(RpcBackend):
             payload = partial(self._commit_message, args)
         else:
             payload = self.message(method, collection, args, kwargs)
-        reads = method.only_reads([*args, *kwargs.values()])
-        operation = args[0] if method.name == "cluster" else None
-        pinned = method.name in ("read_backup", "read_cursor") or operation == "leave"
+        operation = operation_of(method, args)
+        reads = operation.only_reads([*args, *kwargs.values()])
         try:
-            reply = self.pool.exchange(CALL, payload, reads or operation in QUERIES, line, pinned)
+            reply = self.pool.exchange(CALL, payload, reads, line, operation.pinned)
         finally:
             self.writes.count += not reads
         try:
@@ -121,7 +117,7 @@ class RemoteBackend(RpcBackend):
         if method.name == "commit" and isinstance(result, dict):
             _, (name, _), id, *_ = args[0][result["failed"]]
             raise_unmet(name, id, result["unmet"])
-        if operation == "leader" and result is None and len(self.pool.addresses) > 1:
+        if operation.name == "leader" and result is None and len(self.pool.addresses) > 1:
             self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
 

@@ -203,7 +203,7 @@ class NodeBackend(EmbeddedBackend):
         else:
             part = None
         # A queue's calls are not entries of the log, but consist of calls that are.
-        if part is self._replicated and not call.method.name.startswith("queue_"):
+        if part is self._replicated and not call.method.queue_verb:
             return self.replicated.serve(call, session)
         return execute(db, call, session)
 
@@ -316,7 +316,7 @@ class NodeBackend(EmbeddedBackend):
         load(collection, documents)
 
     def intercept(self, call: Call) -> Any:
-        if call.method.name not in ("batch", "transact"):
+        if not call.method.takes_operations:
             return call.run()
         args = tuple(map(_listed, call.args))
         kwargs = {name: _listed(each) for name, each in call.kwargs.items()}

@@ -19,9 +19,8 @@ from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.api.queue.store import JobStore
 from velocity.py.api.watch import Watch
-from velocity.py.client.fast_path import Documents
 from velocity.py.client.limits import with_lists
-from velocity.py.cluster.node.admission import REMOVALS, admit
+from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
@@ -40,7 +39,6 @@ if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner
 
 SERVED_MAX = 256  # cached handles for clients' calls, including those of dropped collections
-BY_ID = {"__contains__", "__getitem__", "get"}  # reads of one document
 WEAK = {"local", "eventual"}  # read levels that need no read barrier
 
 
@@ -48,7 +46,6 @@ class LogWrites:
     """The DocumentCalls of a replicated collection. Writes by id are most of a log's entries, so
     their encoders are prepared."""
 
-    IN_TASKS = Documents.IN_TASKS - {"get"}
     edits = False
 
     def __init__(self, backend: ReplicatedBackend, collection: Collection) -> None:
@@ -61,7 +58,9 @@ class LogWrites:
 
     def _write(self, verb: str, message: bytes) -> Any:
         try:
-            return self._backend.writer.write_closed(METHODS[verb], self._collection, message)
+            return self._backend.writer.write_deterministic(
+                METHODS[verb], self._collection, message
+            )
         finally:
             self._backend.writes.count += 1
 
@@ -78,7 +77,7 @@ class LogWrites:
         is_ready = backend.writer.is_ready(verb, *arguments_of(message))
         if not is_ready or self._proposer.needs_extra_acks(self._collection.name):
             return await runner.wait(self._write, verb, message)  # those waits take a thread
-        if verb not in REMOVALS:
+        if not METHODS[verb].removes:
             admit(backend.node, len(message))
         call = Call(message, loop, TaskWait(loop), steady_clock() + backend.config.timeout)
         backend.node.write_soon(call)
@@ -236,7 +235,7 @@ class ReplicatedBackend(RpcBackend):
                 self.node.check_serving()  # a replica that is only stale can still be read
         else:
             key = None
-            if collection is not None and method.name in BY_ID and args:
+            if collection is not None and method.by_id == "one" and args:
                 key = self.node.replica.quorum_read_key(collection.name, args[0])
             self.node.before_read(self._config.timeout, key)
         target = None if collection is None else named(collection)

@@ -16,17 +16,6 @@ from velocity.py.storage.backend import StorageAdmin
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
-# For each method, the kind of call under which the embedded engine counts it.
-CALL_KINDS = {
-    **{name: name for name in ("get", "get_many", "compare_and_swap", "count", "aggregate")},
-    **dict.fromkeys(("add", "insert", "put", "replace"), "put"),
-    **dict.fromkeys(("update", "update_where"), "update"),
-    **dict.fromkeys(("delete", "delete_where"), "delete"),
-    **dict.fromkeys(("insert_many", "put_many", "delete_many", "batch", "transact"), "batch"),
-    **dict.fromkeys(("find", "find_one"), "find"),
-    **dict.fromkeys(("find_one_and_update", "find_one_and_delete"), "find_one_and_update"),
-}
-
 
 class MongoAdmin(StorageAdmin):
     """The monitoring and maintenance calls of a MongoDB database."""

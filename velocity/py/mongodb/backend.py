@@ -20,7 +20,7 @@ from velocity.py.api.watch import Watch
 from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import commit, ddl, holders, loading, transactions
-from velocity.py.mongodb.admin import CALL_KINDS, MongoAdmin
+from velocity.py.mongodb.admin import MongoAdmin
 from velocity.py.mongodb.catalog import Catalog, dropped
 from velocity.py.mongodb.connection import Connection
 from velocity.py.mongodb.definition import identity, indexes_of
@@ -66,7 +66,7 @@ class MongoBackend(StorageBackend):
         self.rules.clear()
 
     def intercept(self, call: Call) -> Any:
-        kind = CALL_KINDS.get(call.method.name)
+        kind = call.method.metric
         if kind is None:
             return call.run()
         with self.admin.log.timing(kind):

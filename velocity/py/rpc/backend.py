@@ -162,7 +162,6 @@ class RpcBackend(Backend):
 class DocumentCalls(Protocol):
     """The fast path of a collection's reads and writes by id (fast_arguments.py)."""
 
-    IN_TASKS: frozenset[str]  # the methods that `ask_in_task` takes
     edits: bool  # whether `ask` may take the verb "edit", which can raise EditDeclinedError
 
     def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -171,7 +170,7 @@ class DocumentCalls(Protocol):
     async def ask_in_task(
         self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
-        """Like `ask`, but avoids blocking a thread where possible."""
+        """Like `ask`, but avoids blocking a thread where possible. Only for one id."""
 
 
 class RpcCollection(CollectionHandle):

@@ -5,17 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from velocity.py.api.methods import Access, method_names
 from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 
-# The fast path takes the same arguments as these methods, except for `consistency`.
-UNCHANGED = {
-    "delete", "delete_many", "get", "get_many", "insert", "insert_many", "put", "put_many",
-    "replace",
-}  # fmt: skip
-WRITES = UNCHANGED - {"get", "get_many"} | {"compare_and_swap", "update"}
+WRITES = method_names(fast_path=True, access=Access.WRITE)
+BY_ONE_ID = method_names(fast_path=True, by_id="one")
 
 
 def fast_arguments(verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
@@ -74,3 +71,5 @@ _CONVERTED: dict[str, Callable[..., tuple[Any, ...] | None]] = {
     "update": update,
     "compare_and_swap": compare_and_swap,
 }
+# The fast path takes the same arguments as these methods, except for `consistency`.
+UNCHANGED = method_names(fast_path=True).difference(_CONVERTED)

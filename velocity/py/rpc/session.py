@@ -252,5 +252,9 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "scan_page": _scan_page,
     "validate": _validate,
     "watch": _watch,
-    **{name: partial(_queue_call, name[6:]) for name in METHODS if name.startswith("queue_")},
+    **{
+        name: partial(_queue_call, row.queue_verb)
+        for name, row in METHODS.items()
+        if row.queue_verb
+    },
 }

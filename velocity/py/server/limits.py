@@ -17,8 +17,6 @@ from velocity.py.wire.readiness import Readiness
 MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
 
-# Their duration follows from the request, and the core's fast path takes them as well.
-_UNTIMED = {"insert_many", "put_many", "delete_many", "queue_wait"}
 _DEFAULT_REMEDY = (
     "This is the server's query_timeout. Add an index, narrow the query or pass a larger timeout"
 )
@@ -45,7 +43,7 @@ class RunningQueries:
     def run(self, call: WireCall, execute: Callable[..., Any], *args: Any) -> Any:
         """Return execute(*args), within the limits of the call."""
         timeout, remedy = call.timeout, None
-        if timeout is None and call.method.name not in _UNTIMED:
+        if timeout is None and not call.method.untimed:
             timeout, remedy = self._timeout, _DEFAULT_REMEDY
         limits = self._limits(timeout, memory=self._memory, remedy=remedy)
         self._running.add(limits)

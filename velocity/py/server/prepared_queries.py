@@ -14,6 +14,7 @@ from typing import Any
 from velocity._core.engine import Statements, query_call_parts
 from velocity._core.errors import VelocityError
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import WIRE_METHODS
 from velocity.py.embedded.backend import embedded_backend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queries import log_slow_query
@@ -25,8 +26,6 @@ logger = logging.getLogger("velocity")
 
 # Decoded documents count against `query_memory` with at most this many times their stored size.
 MEMORY_FACTOR = 16
-# The names under which methods appear in the slow query log, if they differ.
-LOGGED_AS = {"find_one": "find", "find_one_and_delete": "find"}
 
 
 class PreparedQueries:
@@ -51,7 +50,7 @@ class PreparedQueries:
             if query := self._query_of(payload):
                 collection, filter, sort, _ = query
                 call = decoded(payload)
-                name = LOGGED_AS.get(call["method"], call["method"])
+                name = WIRE_METHODS[call["method"]].metric or call["method"]
                 log_slow_query(collection, name, seconds, filter, sort, _limit_of(call))
         except Exception:
             logger.exception("unexpected error while logging a client's slow query")

@@ -12,7 +12,7 @@ from typing import Any, cast
 
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
-from velocity.py.api.methods import Access, Target
+from velocity.py.api.methods import Access, Method, Target, operation_of
 from velocity.py.config.access import Role
 from velocity.py.language.aggregate.registry import Context, Database, compile_stages
 from velocity.py.language.expressions.compiler import Compiler
@@ -24,7 +24,6 @@ from velocity.py.rpc.dispatch import WireCall
 Requirement = tuple[Role, str | None]  # a role on a collection, or None for the entire database
 
 _ROLE_FOR = {Access.READ: Role.READ_ONLY, Access.WRITE: Role.READ_WRITE, Access.ADMIN: Role.ADMIN}
-_CLUSTER_READS = ("lags", "leader", "members", "number")
 _CONDITIONS = ("check", "unchanged", "unwritten")  # the operations of a commit that write nothing
 
 
@@ -36,13 +35,16 @@ def requirements(call: WireCall, default: Default | None) -> Iterable[Requiremen
     method = call.method
     if method.target is Target.DATABASE:
         return _DATABASE_RULES.get(method.name, _administration)(call)
-    role = Role.ADMIN if method.name == "load" else _ROLE_FOR[method.access]  # it bypasses schemas
-    own = role, _name_in(call.collection)
+    own = _role_for(method), _name_in(call.collection)
     if method.name == "aggregate":
         return own, *_of_pipeline(plain(_first_argument(call, "pipeline"), default))
     if method.name == "open_cursor" and "pipeline" in call.kwargs:
         return own, *_of_pipeline(plain(call.kwargs["pipeline"], default))
     return (own,)
+
+
+def _role_for(method: Method) -> Role:
+    return Role.ADMIN if method.needs_admin else _ROLE_FOR[method.access]
 
 
 def _name(name: Any) -> str:
@@ -99,7 +101,7 @@ def _statistics(call: WireCall) -> Iterable[Requirement]:
 
 
 def _named_collection(call: WireCall) -> Iterable[Requirement]:
-    return [(_ROLE_FOR[call.method.access], _name(_first_argument(call, "name")))]
+    return [(_role_for(call.method), _name(_first_argument(call, "name")))]
 
 
 def _both_names(call: WireCall) -> Iterable[Requirement]:
@@ -114,7 +116,8 @@ def _query(call: WireCall) -> Iterable[Requirement]:
 
 
 def _cluster(call: WireCall) -> Iterable[Requirement]:
-    return () if call.args and call.args[0] in _CLUSTER_READS else _administration(call)
+    role = _role_for(operation_of(call.method, call.args))
+    return () if role is Role.READ_ONLY else _administration(call)
 
 
 def _commit(call: WireCall) -> Iterator[Requirement]:

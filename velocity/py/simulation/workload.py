@@ -23,7 +23,7 @@ EXEMPT = {
     "read_cursor": "a step of cursor",
     "commit": "a step of transaction",
     **dict.fromkeys(["queue", "lock", "list_queues"], "it uses threads, and calls that are drawn"),
-    **{name: "a step of queue" for name in METHODS if name.startswith("queue_")},
+    **{name: "a step of queue" for name, method in METHODS.items() if method.queue_verb},
     "add_many": "calls insert_many",
     "run_transaction": "repeats a transaction",
     "rename_collection": "the workload finds its collections by name",

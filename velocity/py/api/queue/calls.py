@@ -11,13 +11,13 @@ from velocity.py.api.queue.store import JobStore
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
-VERBS = "put", "claim", "change", "renew", "wait", "time"
+VERBS = {method.queue_verb: method for method in METHODS.values() if method.queue_verb}
 NO_KEYWORDS: dict[str, Any] = {}
 
 
 def call_fields(verb: str, jobs: Collection) -> dict[str, Any]:
     """Return the fields of a CALL that precede its arguments."""
-    return {"method": METHODS[f"queue_{verb}"].wire, "collection": [jobs.name, jobs._number]}
+    return {"method": VERBS[verb].wire, "collection": [jobs.name, jobs._number]}
 
 
 class EncodedJobStore(JobStore):

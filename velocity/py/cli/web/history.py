@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
+from velocity.py.api.methods import METHODS, Access
 from velocity.py.monitoring.call_stats import quantile
 
 # Name -> seconds that the range covers, and seconds per point.
@@ -19,11 +20,13 @@ POINTS_MAX = 400  # per range. Interruptions add points to the 180 that fill it
 RECENT = 10.0  # seconds over which the figures of each operation are computed
 SILENCE_MAX = 60.0  # seconds between two samples beyond which there is a gap
 
+_COUNTED = [(method.metric, method) for method in METHODS.values() if method.metric]
+_READS = {metric: method for metric, method in _COUNTED if method.access is Access.READ}
 KINDS = {
-    "reads": ("get", "get_many"),
-    "writes": ("put", "update", "delete", "compare_and_swap", "batch", "find_one_and_update"),
-    "queries": ("find", "count", "aggregate", "search"),
-    "syncs": ("sync",),
+    "reads": {metric for metric, method in _READS.items() if method.by_id},
+    "writes": {metric for metric, _ in _COUNTED if metric not in _READS},
+    "queries": {metric for metric, method in _READS.items() if not method.by_id},
+    "syncs": {"sync"},
 }
 LEVELS = (
     "documents", "memory_usage", "index_memory", "disk_usage", "garbage_bytes", "clients", "lags",

@@ -7,13 +7,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
+from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.closed import operations_of
-
-REMOVALS = {
-    "clear", "delete", "delete_many", "delete_where", "drop_collection", "drop_index", "expire",
-    "find_one_and_delete", "pop", "popitem",
-}  # fmt: skip
 
 _has_headroom = ContextVar("has_headroom", default=False)
 
@@ -32,9 +28,9 @@ def adds_data(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bo
     """Whether a call may need more memory. `method` is its name in the method table."""
     if method == "commit":
         return any(op[3] is not None for op in args[0])
-    if method in ("batch", "transact"):
+    if METHODS[method].takes_operations:
         return any(each.fields is not None for each in operations_of(args, kwargs))
-    return method not in REMOVALS
+    return not METHODS[method].removes
 
 
 def admit(node: Node, size: int) -> None:

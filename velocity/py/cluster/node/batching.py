@@ -13,7 +13,8 @@ from typing import Any
 
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Call, steady_clock
-from velocity.py.cluster.node.admission import REMOVALS, admit
+from velocity.py.api.methods import METHODS
+from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
@@ -75,7 +76,7 @@ class RequestBatcher:
                 return False
             if not self._is_ready(method, args, call.get("kwargs", {})):
                 return False
-            if method not in REMOVALS:
+            if not METHODS[method].removes:
                 admit(self._node, len(payload))
             if self._needs_extra_acks(name) or not connection.defer_reply():
                 return False

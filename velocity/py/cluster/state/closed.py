@@ -15,7 +15,7 @@ from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import DEPTH_MAX
 from velocity.py.records.operation import BatchOperation
 
-ALWAYS_CLOSED = frozenset({
+DETERMINISTIC_CALLS = frozenset({
     "put", "put_many", "insert", "insert_many", "replace", "setdefault", "compare_and_swap",
     "delete", "delete_many", "pop", "popitem", "clear", "expire", "commit",
     "create_collection", "drop_collection", "create_index", "drop_index", "evolve",
@@ -30,14 +30,14 @@ FILTER_OPERATORS = frozenset({
 })  # fmt: skip
 
 
-def is_closed(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+def is_deterministic(method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
     """Whether the log may carry this call itself. `method` is its name in the method table."""
     if method == "update":
         update = args[1] if len(args) > 1 else kwargs.get("fields")
-        return is_closed_update(update, kwargs.get("array_filters"))
+        return is_deterministic_update(update, kwargs.get("array_filters"))
     if method in ("batch", "transact"):
-        return all(map(_is_closed_operation, operations_of(args, kwargs)))
-    return method in ALWAYS_CLOSED
+        return all(map(_is_deterministic_operation, operations_of(args, kwargs)))
+    return method in DETERMINISTIC_CALLS
 
 
 def operations_of(args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[BatchOperation]:
@@ -46,13 +46,14 @@ def operations_of(args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[BatchO
     return [item for each in lists for item in each if isinstance(item, BatchOperation)]
 
 
-def _is_closed_operation(operation: BatchOperation) -> bool:
+def _is_deterministic_operation(operation: BatchOperation) -> bool:
     return operation.filter is None and (
-        operation.kind != "update" or is_closed_update(operation.fields, operation.array_filters)
+        operation.kind != "update"
+        or is_deterministic_update(operation.fields, operation.array_filters)
     )
 
 
-def is_closed_update(update: Any, array_filters: Any = None) -> bool:
+def is_deterministic_update(update: Any, array_filters: Any = None) -> bool:
     """Whether an update merges fields, or applies listed operators to fixed paths."""
     if array_filters is not None or isinstance(update, (list, tuple)):
         return False
@@ -64,20 +65,22 @@ def is_closed_update(update: Any, array_filters: Any = None) -> bool:
     )
 
 
-def is_closed_filter(filter: Any, depth: int = 0) -> bool:
+def is_deterministic_filter(filter: Any, depth: int = 0) -> bool:
     """Whether a filter only compares stored values with constants."""
     if isinstance(filter, Mapping):
         if any(str(name)[:1] == "$" and name not in FILTER_OPERATORS for name in filter):
             return False
         filter = list(filter.values())
     if isinstance(filter, (list, tuple, set, frozenset)):
-        return depth < DEPTH_MAX and all(is_closed_filter(each, depth + 1) for each in filter)
+        return depth < DEPTH_MAX and all(
+            is_deterministic_filter(each, depth + 1) for each in filter
+        )
     return not isinstance(filter, re.Pattern)
 
 
-def closed_part(filter: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a closed filter that matches at least the documents that a valid `filter` does."""
-    part = {name: each for name, each in filter.items() if is_closed_filter({name: each})}
+def deterministic_part(filter: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a deterministic filter that matches at least all that a valid `filter` does."""
+    part = {name: each for name, each in filter.items() if is_deterministic_filter({name: each})}
     if "$and" in filter:
-        part["$and"] = [closed_part(each) for each in filter["$and"]]
+        part["$and"] = [deterministic_part(each) for each in filter["$and"]]
     return part

@@ -18,7 +18,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.cluster.state.claims import ahead_of, choose
-from velocity.py.cluster.state.closed import is_closed
+from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.failures import is_local
 from velocity.py.embedded.collection import EmbeddedCollection
@@ -33,7 +33,8 @@ PART_TTL = 3600  # seconds until the parts of an abandoned write expire
 LOADED = "loaded/"  # and a collection's number: a document whose stamp is that of its last RECORDS
 
 Named = list[Any]  # the name and the number of a collection
-# A collection, a closed filter, a sort, and a key. With a sort, only matches before that key count.
+# A collection, a deterministic filter, a sort, and a key. With a sort, only matches before
+# that key count.
 Search = tuple[Named, Mapping[str, Any], Sort, bytes]
 
 
@@ -68,7 +69,7 @@ class Operations:
                 f"the Raft log has a call of {call['method']!r}, which only a newer release "
                 "supports. Upgrade this node"
             ) from None
-        if version > 1 and not is_closed(parsed.method.name, parsed.args, parsed.kwargs):
+        if version > 1 and not is_deterministic(parsed.method.name, parsed.args, parsed.kwargs):
             # It was queued just before the cluster's protocol version changed.
             raise ConflictError(f"{parsed.method.name} must be evaluated before it is proposed")
         return execute(self._db, parsed, Session())

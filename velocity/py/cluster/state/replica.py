@@ -37,7 +37,7 @@ from velocity._core.foreign import Default, plain
 from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.methods import MERGE, METHODS
+from velocity.py.api.methods import MERGE, METHODS, Access, method_names
 from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
@@ -66,7 +66,7 @@ T = TypeVar("T")
 
 APPLIED = "at"  # the document in REPLICA_META that is the marker
 MEMBERS = "members"  # the document with the configuration as of that index
-BY_ID = {"compare_and_swap", "delete", "insert", "put", "replace", "update"}
+BY_ID = method_names(fast_path=True, by_id="one", access=Access.WRITE)
 CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
 REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
 STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it

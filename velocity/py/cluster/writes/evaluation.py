@@ -22,7 +22,11 @@ from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.claims import key_of
-from velocity.py.cluster.state.closed import closed_part, is_closed_filter, is_closed_update
+from velocity.py.cluster.state.closed import (
+    deterministic_part,
+    is_deterministic_filter,
+    is_deterministic_update,
+)
 from velocity.py.cluster.state.operations import Search
 from velocity.py.cluster.state.replica import APPLIED
 from velocity.py.cluster.writes.claims import Claims
@@ -130,9 +134,9 @@ class Evaluation(RpcBackend):
         found = super().find(collection, filter, sort, skip, limit)
         if found and (order := sort_of(sort)):  # a claim, which needs the best match
             key = key_of(found[0], order)
-            self._searches.append((named(collection), closed_part(filter), order, key))
+            self._searches.append((named(collection), deterministic_part(filter), order, key))
         elif self.guards_searches and len(found) != limit:  # otherwise a new match changes nothing
-            self._searches.append((named(collection), closed_part(filter), (), b""))
+            self._searches.append((named(collection), deterministic_part(filter), (), b""))
         return found
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
@@ -197,8 +201,8 @@ class EvaluatedCollection(CollectionHandle):
     ) -> bool:
         return (
             self._backend.proposer.is_upgraded
-            and is_closed_filter(filter)
-            and is_closed_update(update, array_filters)
+            and is_deterministic_filter(filter)
+            and is_deterministic_update(update, array_filters)
             and (update is None or self._backend.proposer.validator.accepts_update(update, ttl))
         )
 

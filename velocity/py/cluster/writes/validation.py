@@ -1,4 +1,4 @@
-"""Checks the arguments of a closed call (state/closed.py) before it is proposed.
+"""Checks the arguments of a deterministic call (state/closed.py) before it is proposed.
 
 The checks run on an empty private database, so they depend on neither the documents nor `default`.
 A write of documents that fails them is evaluated on this node instead (evaluation.py), where the
@@ -64,7 +64,7 @@ class Validator:
         self._backend.close()
 
     def accepts(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
-        """Whether the arguments of a closed write of documents are valid and need no conversion."""
+        """Whether the arguments of a deterministic write are valid and need no conversion."""
         check = self._checks[method]
         try:
             validate_ops(self._backend.engine, *check(*args, **kwargs))
@@ -77,7 +77,7 @@ class Validator:
         return self.accepts("commit", [[op]], {})
 
     def accepts_update(self, update: Any, ttl: Any) -> bool:
-        """Like `accepts`, for a closed update of any document."""
+        """Like `accepts`, for a deterministic update of any document."""
         return self.accepts("update", [_ANY, update], {"ttl": ttl})
 
     def _put(

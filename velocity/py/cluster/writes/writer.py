@@ -13,7 +13,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import adds_data, admit
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.state.closed import is_closed
+from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.evaluation import SEARCH_CONDITIONS, Evaluation, NeedsUpgradeError
@@ -53,8 +53,8 @@ class Writer:
             )
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
-        if is_closed(method.name, args, kwargs):
-            return self.write_closed(
+        if is_deterministic(method.name, args, kwargs):
+            return self.write_deterministic(
                 method, collection, self._encode(method, collection, args, kwargs)
             )
         try:
@@ -62,7 +62,7 @@ class Writer:
         except NeedsUpgradeError:
             pass
         rest = dict(kwargs)  # 0.1.0 lacks the argument that selects the fields to return
-        fields = rest.pop("fields", None) if method.name.startswith("find_one_and_") else None
+        fields = rest.pop("fields", None) if method.claims else None
         try:
             message = self._encode(method, collection, args, rest)
             result = self._propose_call(method, collection, args, rest, message)
@@ -70,7 +70,9 @@ class Writer:
             return self._evaluate(method, collection, args, kwargs)
         return result if fields is None else returned_part(fields)(result)
 
-    def write_closed(self, method: Method, collection: Collection | None, message: bytes) -> Any:
+    def write_deterministic(
+        self, method: Method, collection: Collection | None, message: bytes
+    ) -> Any:
         """Like `write`, for an encoded call of the closed list."""
         args, kwargs = arguments_of(message)
         if method.changes_catalog:
@@ -82,7 +84,7 @@ class Writer:
 
     def is_ready(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Whether a write of documents with these decoded arguments may be proposed as it is."""
-        return is_closed(method, args, kwargs) and self.proposer.validator.accepts(
+        return is_deterministic(method, args, kwargs) and self.proposer.validator.accepts(
             method, args, kwargs
         )
 
