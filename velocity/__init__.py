@@ -245,7 +245,7 @@ _MODULE_OF = {
     "TypedTransaction": "api.typed.documents",
     "TypedWatch": "api.typed.results",
     "VerifyReport": "records.results",
-    "Watch": "embedded.watch",
+    "Watch": "api.watch",
     "connect": "api.connect",
     "copy": "copying.copy",
     "from_url": "api.from_url",
