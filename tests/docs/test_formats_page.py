@@ -26,7 +26,7 @@ def test_the_closed_calls_are_listed():
 
 
 def test_the_closed_operators_are_listed():
-    assert names_in_row("Operators of a closed update") == closed.UPDATE_OPERATORS
+    assert names_in_row("Operators of a deterministic update") == closed.UPDATE_OPERATORS
     assert names_in_row("Operators of a deterministic filter") == closed.FILTER_OPERATORS
 
 
