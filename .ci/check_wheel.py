@@ -9,7 +9,7 @@ REQUIRED = (
     "velocity/py.typed",
     "velocity/_core/engine.pyi",
     "velocity/py/cli/program.py",
-    *(str(path.relative_to(ROOT)) for path in (ROOT / "velocity/py/cli/web/static").iterdir()),
+    *(str(path.relative_to(ROOT)) for path in (ROOT / "velocity/py/console/static").iterdir()),
 )
 EXTENSIONS = {"codec", "document", "engine", "filter", "limits", "waiting"}
 FORBIDDEN = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")

@@ -19,11 +19,11 @@ from support.processes.programs import Program
 from support.processes.terminal import dialogue
 from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.program import make_parser
 from velocity.py.cli.tools.shell_completion import Completions
 from velocity.py.cli.tools.shell_history import HISTORY_MAX, HistoryFile
 from velocity.py.cli.tools.shell_words import split, statements
+from velocity.py.formats.errors import InputError
 
 PROMPT = "velocity>"
 TIMING = r"\([\d.]+ (µs|ms|s|min \d+ s)\)"

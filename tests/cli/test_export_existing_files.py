@@ -18,7 +18,7 @@ from support.importing import run
 from support.manual import ROOT
 from support.processes.programs import Program
 from support.waiting import DEADLINE
-from velocity.py.cli.formats import sqlite_tables
+from velocity.py.formats import sqlite_tables
 
 pytestmark = pytest.mark.unsampled
 

@@ -11,7 +11,7 @@ import pytest
 
 import velocity
 from velocity.py.cli import main
-from velocity.py.cli.formats.selection import Selection
+from velocity.py.formats.selection import Selection
 
 FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", '=a,"b";c']
 PADDED = [" =1+1", "\t=1+1", "\n=1+1", "\u00a0@x"]  # values only: import trims column names

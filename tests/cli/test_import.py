@@ -18,9 +18,9 @@ from hypothesis import strategies as st
 import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.cli.formats import json_values
-from velocity.py.cli.formats.notes import Notes
-from velocity.py.cli.formats.streams import Text
+from velocity.py.formats import json_values
+from velocity.py.formats.notes import Notes
+from velocity.py.formats.streams import Text
 
 ROOT = Path(velocity.__file__).parents[1]
 

@@ -18,9 +18,10 @@ import pytest
 import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import from_plain
-from velocity.py.cli.formats import ReadOptions, read
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import from_plain
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import read
 
 pytestmark = pytest.mark.slow
 

@@ -17,10 +17,11 @@ from contextlib import ExitStack, closing
 import pytest
 
 from velocity.py.cli import main
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats import ReadOptions, read
-from velocity.py.cli.formats.compressions import compressed
-from velocity.py.cli.formats.streams import buffered
+from velocity.py.formats.compressions import compressed
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import read
+from velocity.py.formats.streams import buffered
 
 bson = pytest.importorskip("bson")
 msgpack = pytest.importorskip("msgpack")

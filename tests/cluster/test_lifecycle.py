@@ -21,11 +21,11 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE, accept, eventually
 from velocity import StorageError, UnavailableError
 from velocity._core import engine
-from velocity.py.cli.web.server import PageServer
 from velocity.py.cluster.node import lifecycle
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.cluster.state.replica import _applying
 from velocity.py.cluster.state.replica_backend import ReplicaConfig
+from velocity.py.console.server import PageServer
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.addresses import address_of
 

@@ -14,10 +14,13 @@ import pytest
 
 import velocity
 from support.importing import imported, run
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats import csv_arrow, read, streams, tokenizer
-from velocity.py.cli.formats.options import ReadOptions
-from velocity.py.cli.formats.streams import buffered
+from velocity.py.formats import streams
+from velocity.py.formats.csv import arrow_parser as csv_arrow
+from velocity.py.formats.csv import tokenizer
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import read
+from velocity.py.formats.streams import buffered
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ import pytest
 import velocity
 from support.clocks import ManualClock
 from support.waiting import DEADLINE
-from velocity.py.cli.web import queries
 from velocity.py.client.pool import Pool
+from velocity.py.console import queries
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of

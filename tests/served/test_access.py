@@ -16,9 +16,9 @@ from support.waiting import DEADLINE
 from velocity import BatchOperation, Compare, Grant, NotFoundError, PermissionDeniedError, Query
 from velocity._core.engine import WAITING, RemoteNames
 from velocity.py.api.methods import WIRE_METHODS, Access, Target
-from velocity.py.cli.web.routes import ROUTES
-from velocity.py.cli.web.server import PageServer
 from velocity.py.client.connection import Connection
+from velocity.py.console.routes import ROUTES
+from velocity.py.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME

@@ -6,7 +6,7 @@ import pytest
 
 from support.access import issue_certificates
 from velocity import ConfigError
-from velocity.py.cli.web.certificate import Certificate
+from velocity.py.console.certificate import Certificate
 
 serialization = pytest.importorskip("cryptography.hazmat.primitives.serialization")
 

@@ -12,8 +12,8 @@ import pytest
 import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.cli.web import queries
-from velocity.py.cli.web.server import PageServer
+from velocity.py.console import queries
+from velocity.py.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 HOSTILE = "<img src=x onerror=\"document.title='caught'\">"

@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.console import console, fetch
-from velocity.py.cli.web import paging
+from velocity.py.console import paging
 
 IDS = [f"k{n:03}" for n in range(300)]
 

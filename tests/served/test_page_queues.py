@@ -11,7 +11,7 @@ import velocity
 from support.access import GRANTS
 from support.queues import HOUR
 from support.waiting import DEADLINE
-from velocity.py.cli.web.server import PageServer
+from velocity.py.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 

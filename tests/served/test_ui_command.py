@@ -22,8 +22,8 @@ from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
 from velocity.py.cli import main
 from velocity.py.cli.common import database
-from velocity.py.cli.web import sampler
-from velocity.py.cli.web.sources import Source
+from velocity.py.console import sampler
+from velocity.py.console.sources import Source
 from velocity.py.wire.errors import OUTCOME_TEXT
 
 APPLICATION = """

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from http.client import HTTPConnection
 from urllib.parse import urlencode, urlsplit
 
 from support.waiting import DEADLINE, attempts
 from velocity import Config, UnavailableError
-from velocity.py.cli.common.options import resolve_place
+from velocity.py.cli.common.database import attach
+from velocity.py.cli.common.options import address_of_server, resolve_place
 from velocity.py.cli.program import make_parser
-from velocity.py.cli.web.server import PageServer
-from velocity.py.cli.web.sources import AttachedSource
+from velocity.py.console.server import PageServer
+from velocity.py.console.sources import AttachedSource
 from velocity.py.wire.addresses import address_of
 
 
@@ -27,7 +29,7 @@ def attached(*arguments):
     resolve_place(options)
     for _ in attempts():
         with suppress(UnavailableError):  # a short --timeout
-            source = AttachedSource(options)
+            source = AttachedSource(partial(attach, options), address_of_server(options))
             break
     with closing(source), console(Config()) as page:
         page.attach(source)

@@ -23,8 +23,8 @@ from bench.harness.data import document, name_of
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
 from velocity.py.cli import main as command
-from velocity.py.cli.formats import read
-from velocity.py.cli.formats.options import ReadOptions
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import read
 
 
 def write_file(path: Path, count: int) -> None:

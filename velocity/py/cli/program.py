@@ -28,8 +28,6 @@ from velocity.py.cli.admin import backup, cluster, maintenance, statistics, top
 from velocity.py.cli.colonyos import commands as colonyos
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.database import MANIFEST
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.options import add_aliases, resolve_place, warn_of_unused_flags
 from velocity.py.cli.common.settings import warn_of_unread_variables
@@ -46,6 +44,8 @@ from velocity.py.cli.data import (
 from velocity.py.cli.serving import serve, token, ui
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
 from velocity.py.cli.transfer import copying, exporting, importing
+from velocity.py.console.attachment import MANIFEST
+from velocity.py.formats.errors import InputError
 
 EXIT_PROBLEM = 1
 # Advice in the library's error messages, and its equivalent on the command line.

@@ -9,9 +9,9 @@ from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
 from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
+from velocity.py.cli.common.values import print_result
 
 
 def add_commands(commands: Any) -> None:

@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 
 from velocity.py.cli.admin import openssl_authority
-from velocity.py.cli.common.errors import InputError
+from velocity.py.formats.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.files import sync_directory, sync_file
 

@@ -12,9 +12,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin.certificates import checked_host, make_certificates, renew_certificates
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.database import MONGODB, check_exists, connect_to
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, print_result
+from velocity.py.cli.common.database import MONGODB, connect_to
 from velocity.py.cli.common.options import (
     add_command,
     add_connection,
@@ -24,7 +22,11 @@ from velocity.py.cli.common.options import (
     data_dir,
 )
 from velocity.py.cli.common.table import on_terminal, print_table
+from velocity.py.cli.common.values import print_result
 from velocity.py.config.cluster import checked_name
+from velocity.py.console.attachment import check_exists
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import dump_json
 from velocity.py.runtime.aliases import with_aliases
 
 EXIT_DIVERGED, EXIT_NOT_COMPARED = 1, 3

@@ -6,8 +6,6 @@ import argparse
 from typing import Any
 
 from velocity.py.backup.verify import verify
-from velocity.py.cli.common.database import check_exists
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import (
     add_command,
@@ -16,7 +14,9 @@ from velocity.py.cli.common.options import (
     add_json,
     data_dir,
 )
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.console.attachment import check_exists
 
 
 def add_commands(commands: Any) -> None:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from velocity.py.cli.admin.certificate_profile import CA_NAME, CLOCK_SKEW, VALIDITY
-from velocity.py.cli.common.errors import InputError
+from velocity.py.formats.errors import InputError
 
 _TIMEOUT = 120  # seconds
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)

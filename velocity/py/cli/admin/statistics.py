@@ -7,12 +7,12 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from velocity.py.cli.common.attachment import attach
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.database import attach
 from velocity.py.cli.common.numbers import human_duration, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_json
 from velocity.py.cli.common.table import on_terminal, one_line
+from velocity.py.cli.common.values import print_result
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.runtime.aliases import without_aliases
 

@@ -14,8 +14,7 @@ from typing import Any
 from velocity._core.errors import NotFoundError, UnavailableError
 from velocity.py.api.backend import unsupported
 from velocity.py.api.database import VelocityDB
-from velocity.py.cli.common.attachment import Attachment, attach
-from velocity.py.cli.common.json_text import dump_json
+from velocity.py.cli.common.database import attach
 from velocity.py.cli.common.numbers import human_duration, human_size
 from velocity.py.cli.common.options import (
     add_command,
@@ -23,6 +22,8 @@ from velocity.py.cli.common.options import (
     add_json,
 )
 from velocity.py.cli.common.table import on_terminal, one_line, print_table
+from velocity.py.console.attachment import Attachment
+from velocity.py.formats.json_text import dump_json
 from velocity.py.monitoring.call_stats import quantile
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.records.enums import StorageMode

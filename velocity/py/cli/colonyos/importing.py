@@ -9,9 +9,9 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.cli.common.console import Phases, print_notice
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.options import add_command, add_data_dir, add_json, data_dir
+from velocity.py.cli.common.values import print_result
+from velocity.py.formats.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from importlib.util import find_spec
 from typing import Any
 
 from velocity.py.cli.colonyos.variables import host_name, port_number
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import add_command
 from velocity.py.cli.serving.options import add_server_options
+from velocity.py.formats.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 
 

@@ -16,11 +16,9 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backup.restore import is_unfinished
 from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.cli.serving.options import server_config
 from velocity.py.cli.serving.service import SIGNAL_POLL, Service, open_service
-from velocity.py.cli.web.certificate import Certificate
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.application import serving
@@ -31,6 +29,8 @@ from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
 from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS
 from velocity.py.config.settings import Config
+from velocity.py.console.certificate import Certificate
+from velocity.py.formats.errors import InputError
 from velocity.py.records.enums import StorageMode
 from velocity.py.wire.addresses import Address, host_and_port
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import timezone, tzinfo
 from typing import TYPE_CHECKING, TypeVar
 
-from velocity.py.cli.common.errors import InputError
+from velocity.py.formats.errors import InputError
 
 if TYPE_CHECKING:
     from velocity.py.colonyos.server.settings import ServerSettings

@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
 from velocity._core.suggestions import did_you_mean, nearest
-from velocity.py.cli.common import redaction
+from velocity.py.console import redaction
 from velocity.py.runtime.aliases import spellings
 
 EXIT_INPUT = 2

@@ -1,36 +1,17 @@
-"""The standard streams: input, messages on stderr and the progress bar."""
+"""Messages on stderr, confirmations and the progress bar."""
 
 from __future__ import annotations
 
-import os
 import sys
 import time
-from typing import IO, TextIO
 
 from tqdm import tqdm
 
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.redaction import redacted
 from velocity.py.cli.common.table import one_line
+from velocity.py.console.redaction import redacted
+from velocity.py.formats.errors import InputError
 
 LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
-
-
-def standard_input() -> TextIO:
-    if sys.stdin is None:
-        raise InputError("standard input is closed")
-    return sys.stdin
-
-
-def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
-    """Open a file, or standard input or output for "-". `named` replaces the path in errors."""
-    if path == "-":
-        stream = standard_input() if "r" in mode else sys.stdout
-        return os.fdopen(os.dup(stream.fileno()), mode)
-    try:
-        return open(path, mode)
-    except OSError as error:
-        raise InputError(f"{named or path}: {error.strerror}") from None
 
 
 def print_notice(text: str) -> None:

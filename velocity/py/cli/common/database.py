@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import argparse
-import os
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from velocity._core.errors import (
@@ -22,7 +21,6 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import (
     CONNECT_TIMEOUT,
     DEFAULT_MODE,
@@ -34,31 +32,20 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.client.connection import connected_to
-from velocity.py.cluster.offline import OfflineAdmin
+from velocity.py.cluster.offline import OfflineAdmin, offline_admin
+from velocity.py.console.attachment import NOT_SHARED, Attachment, check_exists
+from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.formats.errors import InputError
 from velocity.py.records.enums import Consistency
 from velocity.py.shared.owner import socket_of
 from velocity.py.wire.addresses import UNIX
 
-MANIFEST = "MANIFEST"  # the file that marks a data directory
 MONGODB = "mongodb://", "mongodb+srv://"
 NAMES_SHOWN = 10
 # The URLs that from_url accepts and connect does not.
 _DIRECTORY_URL = re.compile(r"velocity://(/|(\.\.?|~)([/?]|$))", re.IGNORECASE)
 _URL_WITH_PARAMETERS = re.compile(r"velocity://.*\?", re.IGNORECASE)
 TIMEOUT = 10.0  # seconds to wait for the owner of a directory
-
-
-def check_exists(path: str, file: str = MANIFEST) -> None:
-    """Raise InputError if the database does not exist or is not accessible.
-
-    Pass "" as `file` for a backup, or for a database that may be corrupt.
-    """
-    try:
-        os.stat(os.path.join(path, file) if file else path)
-    except (FileNotFoundError, NotADirectoryError):
-        raise InputError(f"{path}: database not found") from None
-    except OSError as error:
-        raise InputError(f"{path}: {error.strerror}") from None
 
 
 def open_database(
@@ -195,3 +182,47 @@ def _is_missing_on_node(db: VelocityDB, name: str) -> bool:
     except VelocityError:  # not a node
         return False
     return False
+
+
+def attach(options: argparse.Namespace, address: str | None = None) -> Attachment:
+    """Connect to --connect or to the owner of the data directory, or else follow its files.
+
+    The owner applies its grants as to any other client. This writes no files. `address` overrides
+    --connect.
+    """
+    if address is not None:
+        options = argparse.Namespace(**vars(options) | {"connect": address})
+    obstacle = NOT_SHARED
+    if address_of_server(options) is None:
+        path = data_dir(options)
+    else:
+        db = open_database(options, read_only=True)
+        if not isinstance(db._backend, EmbeddedBackend):
+            return Attachment(db)
+        with db:  # the URL of a directory
+            path = str(db.config.data_dir)
+    with ExitStack() as stack:
+        follower = None
+        try:
+            owner = through_owner(path, token_of(options))
+            if owner is None:
+                follower = stack.enter_context(open_database(options, read_only=True))
+                admin = offline_admin(follower)
+                owner = through_node(admin) if admin and admin.is_running() else None
+            if owner is not None:
+                return Attachment(_permitted(owner), False, path)
+        except VelocityError as error:
+            obstacle = str(error)
+        follower = follower or open_database(options, read_only=True)
+        stack.pop_all()
+        return Attachment(follower, True, path, obstacle)
+
+
+def _permitted(owner: VelocityDB) -> VelocityDB:
+    """Close the connection and raise, unless its role covers the entire database."""
+    try:
+        owner.slow_queries()
+    except VelocityError:
+        owner.close()
+        raise
+    return owner

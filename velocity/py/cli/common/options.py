@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.connect import TOKEN_MAX
-from velocity.py.cli.common import redaction
 from velocity.py.cli.common.arguments import Parser, one_of
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
 from velocity.py.config.tls import TLSConfig
+from velocity.py.console import redaction
 from velocity.py.copying.endpoints import is_address
+from velocity.py.formats.errors import InputError
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import spellings
 

@@ -10,9 +10,9 @@ from dataclasses import fields
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
-from velocity.py.cli.common import redaction
 from velocity.py.cli.common.console import print_notice
 from velocity.py.config.settings import IN_MEMORY, Config, read_settings
+from velocity.py.console import redaction
 from velocity.py.records.enums import StorageMode
 
 DATA_DIR_VARIABLE = "VELOCITY_DATA_DIR"

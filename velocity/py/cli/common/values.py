@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 import re
 import sys
@@ -10,8 +11,8 @@ from datetime import datetime
 from typing import Any
 
 from velocity.py.cli.common.colour import rich_console
-from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table
+from velocity.py.formats.json_text import dump_json
 
 _NOT_ASCII = re.compile(r"[^\0-~]")
 Row = Mapping[str, Any]
@@ -77,3 +78,9 @@ def _readable(value: Any) -> Any:
     if isinstance(value, Mapping):
         return {name: _readable(item) for name, item in value.items()}
     return value
+
+
+def print_result(options: argparse.Namespace, facts: Mapping[str, Any], *lines: object) -> None:
+    """Print a command's result: `facts` with --json, else `lines`."""
+    for line in [dump_json(facts)] if options.json else lines:
+        print(line, flush=True)

@@ -14,9 +14,9 @@ from velocity.py.cli.common.database import (
     through_owner,
     warn_if_unreplicated,
 )
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.options import data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
+from velocity.py.formats.errors import InputError
 
 
 def open_for_writing(options: argparse.Namespace, create: bool = False) -> VelocityDB:

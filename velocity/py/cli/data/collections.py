@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from velocity.py.api.collection import Collection
 from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.numbers import counted
@@ -13,6 +12,7 @@ from velocity.py.cli.common.options import add_collection, add_command, add_data
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table
 from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.console.descriptions import describe_collection
 
 
 def add_commands(commands: Any) -> None:
@@ -69,21 +69,6 @@ def run_collections(options: argparse.Namespace) -> int:
     else:
         print("no collections")
     return 0
-
-
-def describe_collection(collection: Collection) -> dict[str, Any]:
-    """Return a collection's name, size, consistency level, indexes and schema."""
-    schema = collection.schema
-    return {
-        "name": collection.name,
-        "documents": len(collection),
-        "consistency": collection.consistency.value,
-        "indexes": [
-            {"name": index.name, "fields": list(index.fields), "unique": index.unique}
-            for index in collection.indexes
-        ],
-        "schema": None if schema is None else schema.to_dict(),
-    }
 
 
 def run_rename(options: argparse.Namespace) -> int:

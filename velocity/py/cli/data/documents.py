@@ -8,10 +8,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.cli.common.arguments import Parser
-from velocity.py.cli.common.console import standard_input
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import load_fields, print_result
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -19,9 +16,13 @@ from velocity.py.cli.common.options import (
     add_json,
     add_unsharded,
 )
-from velocity.py.cli.common.values import print_json
+from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
-from velocity.py.cli.formats.json_values import decoded
+from velocity.py.console.descriptions import with_metadata
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import load_fields
+from velocity.py.formats.json_values import decoded
+from velocity.py.formats.streams import standard_input
 
 
 def add_commands(commands: Any) -> None:
@@ -144,17 +145,3 @@ def run_scan(options: argparse.Namespace) -> int:
 def described(document: Document, meta: bool) -> dict[str, Any]:
     """Return a document's id and fields, and with `meta` its version and timestamps."""
     return with_metadata(document) if meta else {"id": document.id, "fields": document.fields}
-
-
-def with_metadata(document: Document) -> dict[str, Any]:
-    """Return a document's fields together with its metadata."""
-    result = {
-        "id": document.id,
-        "version": document.version,
-        "created": document.created,
-        "modified": document.modified,
-        "fields": document.fields,
-    }
-    if document.expires is not None:
-        result["expires"] = document.expires
-    return result

@@ -6,7 +6,6 @@ import argparse
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.json_text import dump_json, load_fields, load_json, print_result
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -15,8 +14,9 @@ from velocity.py.cli.common.options import (
     field_names,
 )
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, one_line, print_table
-from velocity.py.cli.common.values import print_json
+from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.formats.json_text import dump_json, load_fields, load_json
 
 
 def add_commands(commands: Any) -> None:

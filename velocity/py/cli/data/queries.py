@@ -7,13 +7,6 @@ import sys
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import (
-    json_type,
-    load_fields,
-    load_json,
-    print_result,
-)
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -22,9 +15,11 @@ from velocity.py.cli.common.options import (
     field_names,
 )
 from velocity.py.cli.common.table import on_terminal
-from velocity.py.cli.common.values import print_json, print_rows
+from velocity.py.cli.common.values import print_json, print_result, print_rows
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.documents import described
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import json_type, load_fields, load_json
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"

@@ -18,12 +18,13 @@ from velocity.py.api.queue.queue import Queue
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import confirm, print_notice
 from velocity.py.cli.common.database import open_database
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, print_result
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_database, add_json, check_minimum
 from velocity.py.cli.common.table import on_terminal, one_line, print_table
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import dump_json
 from velocity.py.monitoring.queues import STATES, describe_queues, queue_figures
 
 FIGURES = (*STATES, "oldest_age")

@@ -6,8 +6,6 @@ import argparse
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import json_type, load_fields, load_json, print_result
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -15,7 +13,10 @@ from velocity.py.cli.common.options import (
     add_json,
     add_unsharded,
 )
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import json_type, load_fields, load_json
 
 
 def add_commands(commands: Any) -> None:

@@ -12,7 +12,6 @@ from typing import Any
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.json_text import load_fields
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -23,6 +22,7 @@ from velocity.py.cli.common.options import (
 from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cluster.offline import offline_admin
+from velocity.py.formats.json_text import load_fields
 from velocity.py.records.change_event import ChangeEvent
 
 IDLE = 0.25  # seconds without a change after which the output is checked for a reader

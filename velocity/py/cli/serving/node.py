@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.settings import Settings
 from velocity.py.config.tls import TLSConfig
+from velocity.py.formats.errors import InputError
 
 
 def add_node(parser: argparse.ArgumentParser) -> None:

@@ -15,14 +15,14 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.settings import warn
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.serving.directory_socket import node_serving_directory, serve_directory
 from velocity.py.cli.serving.options import server_tls
 from velocity.py.cli.serving.signals import Signals, handling_signals
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import reload_certificates
+from velocity.py.formats.errors import InputError
 from velocity.py.server.serve import checked_addresses, serve
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import address_of
@@ -147,7 +147,7 @@ def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManage
         if options.http_token is not None:
             warn(options, "--http-token has no effect without --http")
         return nullcontext()
-    from velocity.py.cli.web.server import PageServer  # slow to import
+    from velocity.py.console.server import PageServer  # slow to import
 
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
     return PageServer(config, address_of(options.http), http_token(options), certificate)

@@ -7,8 +7,8 @@ import json
 from typing import Any
 
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.options import add_command, add_json
+from velocity.py.cli.common.values import print_result
 from velocity.py.config.access import ROLES, Grant
 
 TOKEN_BYTES = 32

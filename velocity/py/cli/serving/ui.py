@@ -8,15 +8,14 @@ import os
 import re
 import signal
 from collections.abc import Callable
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote
 
 from velocity._core.errors import StorageError, VelocityError
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.database import through_owner
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.database import attach, through_owner
 from velocity.py.cli.common.options import (
     add_command,
     add_connection,
@@ -26,15 +25,17 @@ from velocity.py.cli.common.options import (
     address_of_server,
     token_of,
 )
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.serving.service import SIGNAL_POLL, http_token, prepare_process, web_ui
 from velocity.py.cli.serving.signals import handling_signals
 from velocity.py.config.settings import Config
+from velocity.py.formats.errors import InputError
 from velocity.py.shared.owner import socket_of
 from velocity.py.wire.addresses import address_of
 
 if TYPE_CHECKING:
-    from velocity.py.cli.web.server import PageServer
-    from velocity.py.cli.web.sources import Source
+    from velocity.py.console.server import PageServer
+    from velocity.py.console.sources import Source
 
 HOST, PORT = "127.0.0.1", 8101
 
@@ -91,7 +92,7 @@ def _database_token(options: argparse.Namespace) -> str | None:
 
 
 def _listen(options: argparse.Namespace, token: str | None) -> PageServer:
-    from velocity.py.cli.web.server import PageServer  # slow to import
+    from velocity.py.console.server import PageServer  # slow to import
 
     if (options.http_cert is None) != (options.http_key is None):
         raise InputError("--http-cert and --http-key must be used together")
@@ -109,10 +110,11 @@ def _serve(
     options: argparse.Namespace, page: PageServer, report_ready: Callable[[Source], None]
 ) -> int:
     """Attach to the database in the options, and serve until a signal. This closes `page`."""
-    from velocity.py.cli.web.sources import AttachedSource
+    from velocity.py.console.sources import AttachedSource
 
     with ExitStack() as last, page:
-        source = last.enter_context(closing(AttachedSource(options)))
+        source = AttachedSource(partial(attach, options), address_of_server(options))
+        last.callback(source.close)
         on_hangup = signal.getsignal(signal.SIGHUP)
         signals = last.enter_context(handling_signals())
         if options.command == "ui":  # unlike a server, it exits with its terminal

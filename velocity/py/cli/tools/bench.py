@@ -14,11 +14,11 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json, load_fields
 from velocity.py.cli.common.options import add_command, add_json, check_minimum
 from velocity.py.cli.common.settings import Settings
 from velocity.py.config.settings import Config
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import dump_json, load_fields
 from velocity.py.records.enums import StorageMode
 
 SEED = 20_051_120

@@ -7,8 +7,6 @@ import sys
 from contextlib import redirect_stdout
 from typing import Any
 
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import dump_json
 from velocity.py.cli.common.options import (
     DEFAULT_MODE,
     add_command,
@@ -16,6 +14,8 @@ from velocity.py.cli.common.options import (
     add_mode,
     check_minimum,
 )
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import dump_json
 
 JOBS, WORKERS = 100_000, 4
 

@@ -11,16 +11,17 @@ from importlib.util import find_spec
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
-from velocity.py.cli.common import redaction
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
-from velocity.py.cli.common.console import print_notice, standard_input
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import open_database
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.common.groups import command_list
 from velocity.py.cli.common.numbers import counted, human_duration
 from velocity.py.cli.common.options import add_command, add_database, add_place
 from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.tools.shell_words import split, statements
+from velocity.py.console import redaction
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.streams import standard_input
 from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
 

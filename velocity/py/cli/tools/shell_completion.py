@@ -12,8 +12,8 @@ from velocity._core.errors import VelocityError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, FIELD_OPERATORS
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import Parser
-from velocity.py.cli.common.errors import InputError
 from velocity.py.cli.tools.shell_words import JSON_TOKEN, Word, words_of
+from velocity.py.formats.errors import InputError
 from velocity.py.language.aggregate.declared import STAGES
 from velocity.py.language.expressions.accumulators import ACCUMULATORS
 from velocity.py.language.expressions.families import OPERATORS as EXPRESSIONS

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.redaction import has_secret
+from velocity.py.console.redaction import has_secret
 
 HISTORY_MAX = 1000  # commands
 

@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import DECODER
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import DECODER
 from velocity.py.runtime.extras import missing_extra
 
 JSON_TOKEN = re.compile(

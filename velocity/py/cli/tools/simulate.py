@@ -7,10 +7,10 @@ from collections import Counter
 from typing import Any
 
 from velocity.py.cli.common.console import Progress, print_notice
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import print_result
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_json, check_minimum
+from velocity.py.cli.common.values import print_result
+from velocity.py.formats.errors import InputError
 
 SHOWN = ("reads", "leaders", "crashes", "snapshots", "member changes")
 

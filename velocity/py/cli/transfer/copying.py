@@ -16,11 +16,12 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Phases, print_notice
-from velocity.py.cli.common.database import MONGODB, check_exists, connect_with, through_owner
-from velocity.py.cli.common.json_text import print_result
+from velocity.py.cli.common.database import MONGODB, connect_with, through_owner
 from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import TOKEN_VARIABLE, add_command, add_json, add_tls, token_of
-from velocity.py.cli.common.redaction import redacted
+from velocity.py.cli.common.values import print_result
+from velocity.py.console.attachment import check_exists
+from velocity.py.console.redaction import redacted
 from velocity.py.copying import endpoints
 from velocity.py.copying.copy import copy
 from velocity.py.records.copying import CopyProgress, CopyReport

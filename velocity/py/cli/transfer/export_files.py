@@ -13,15 +13,14 @@ from typing import IO
 
 from velocity._core.errors import StorageError
 from velocity.py.backup.create import is_database_file
-from velocity.py.cli.common.console import open_stream
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.formats.compressions import compressed, decompressed, has_compression_extension
-from velocity.py.cli.formats.excel_writer import titles
-from velocity.py.cli.formats.selection import Selection
-from velocity.py.cli.formats.sqlite_tables import replace_tables
-from velocity.py.cli.formats.sqlite_writer import staged
-from velocity.py.cli.formats.streams import seekable
-from velocity.py.cli.formats.workbooks import Workbook, reporting_corruption
+from velocity.py.formats.compressions import compressed, decompressed, has_compression_extension
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.excel.workbooks import Workbook, reporting_corruption
+from velocity.py.formats.excel.writer import titles
+from velocity.py.formats.selection import Selection
+from velocity.py.formats.sqlite_tables import replace_tables
+from velocity.py.formats.sqlite_writer import staged
+from velocity.py.formats.streams import open_stream, seekable
 from velocity.py.runtime.files import retry_interrupted, sync_file
 
 # The formats with several tables: their first bytes, and a description.

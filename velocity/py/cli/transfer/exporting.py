@@ -14,17 +14,17 @@ from velocity._core.document import Document
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import load_fields, to_plain
 from velocity.py.cli.common.options import add_command, add_database
-from velocity.py.cli.formats import FORMATS
-from velocity.py.cli.formats.extensions import extension_of, format_of
-from velocity.py.cli.formats.msgpack_values import msgpack
-from velocity.py.cli.formats.selection import Selection
-from velocity.py.cli.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.cli.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.cluster.offline import with_complete_log
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.extensions import extension_of, format_of
+from velocity.py.formats.json_text import load_fields, to_plain
+from velocity.py.formats.msgpack_values import msgpack
+from velocity.py.formats.readers import FORMATS
+from velocity.py.formats.selection import Selection
+from velocity.py.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.language.id_field import ID
 
 # These can link to a file that the shell has opened for appending, which must not be replaced.

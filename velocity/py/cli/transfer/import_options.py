@@ -9,9 +9,9 @@ import re
 from velocity._core.suggestions import suggest_or_list
 from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.options import add_unsharded, check_minimum
-from velocity.py.cli.formats import FORMATS
-from velocity.py.cli.formats.cells import DATE_ORDERS, TYPES
-from velocity.py.cli.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.readers import FORMATS
+from velocity.py.formats.tabular.cells import DATE_ORDERS, TYPES
 
 _TYPE_ALIASES = {
     "str": "string", "text": "string", "integer": "int", "number": "float", "double": "float",

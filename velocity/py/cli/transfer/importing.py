@@ -16,16 +16,8 @@ from typing import Any, cast
 from velocity._core.errors import VelocityError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
-from velocity.py.cli.common.console import open_stream, print_notice
-from velocity.py.cli.common.database import MANIFEST, open_database, warn_if_unreplicated
-from velocity.py.cli.common.errors import CorruptInputError, InputError
-from velocity.py.cli.common.json_text import (
-    WRAPPERS,
-    Wrappers,
-    from_plain,
-    parse_time,
-    print_result,
-)
+from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.database import open_database, warn_if_unreplicated
 from velocity.py.cli.common.options import (
     add_command,
     add_database,
@@ -34,12 +26,8 @@ from velocity.py.cli.common.options import (
     check_minimum,
     data_dir,
 )
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing
-from velocity.py.cli.formats import Source, read, read_folder
-from velocity.py.cli.formats.delimited import Delimited, Run
-from velocity.py.cli.formats.nested_lists import lists_in
-from velocity.py.cli.formats.options import ReadOptions, types_option
-from velocity.py.cli.formats.parquet_folders import parts_of
 from velocity.py.cli.transfer.generated_ids import IdGenerator, seed_directory
 from velocity.py.cli.transfer.import_options import add_arguments, read_options
 from velocity.py.cli.transfer.lookalikes import Normalizer, has_lookalikes
@@ -49,6 +37,15 @@ from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_l
 from velocity.py.cli.transfer.storing import EPOCH, FATAL, Store
 from velocity.py.cli.transfer.summary import InputDocument, Position, Summary
 from velocity.py.config.settings import Config
+from velocity.py.console.attachment import MANIFEST
+from velocity.py.formats.arrow.parquet_folders import parts_of
+from velocity.py.formats.csv.reader import Delimited, Run
+from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.json_text import WRAPPERS, Wrappers, from_plain, parse_time
+from velocity.py.formats.nested_lists import lists_in
+from velocity.py.formats.options import ReadOptions, types_option
+from velocity.py.formats.readers import Source, read, read_folder
+from velocity.py.formats.streams import open_stream
 from velocity.py.wire.values import encoded
 
 FIELDS_SHOWN = 10  # in an error message

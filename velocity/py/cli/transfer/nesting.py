@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity.py.cli.common.errors import InputError
+from velocity.py.formats.errors import InputError
 
 NAMES_SHOWN = 10
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity.py.cli.formats.cells import converter, mismatch, text_of
-from velocity.py.cli.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.tabular.cells import converter, mismatch, text_of
 
 
 class Retyping:

@@ -10,8 +10,8 @@ from typing import Any
 
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.cli.common.errors import InputError
-from velocity.py.cli.common.json_text import from_plain, to_plain
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import from_plain, to_plain
 
 _KEYS = {"collection", "consistency", "schema", "indexes"}
 _INDEX_KEYS = {"fields", "unique", "where", "name"}

@@ -19,9 +19,9 @@ from velocity._core.errors import (
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import Progress, print_notice
-from velocity.py.cli.common.errors import CorruptInputError, InputError
 from velocity.py.cli.common.writing import collection_to_write
 from velocity.py.cli.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
+from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.records.operation import BatchOperation
 
 BATCH = 1000  # documents per write

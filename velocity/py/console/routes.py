@@ -1,0 +1,170 @@
+"""The HTTP endpoints. All of them are read-only."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from typing import Any
+
+from velocity import __version__
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    MemoryLimitError,
+    NotFoundError,
+    PermissionDeniedError,
+    QueryError,
+    QueryTimeoutError,
+    SchemaError,
+    UnavailableError,
+    VelocityError,
+)
+from velocity._core.waiting import steady_clock
+from velocity.py.api.collection import Collection
+from velocity.py.config.access import Role
+from velocity.py.console import queries
+from velocity.py.console.descriptions import describe_collection
+from velocity.py.console.history import RANGES
+from velocity.py.console.request import Request
+from velocity.py.console.responses import Response, error_response, json_response
+from velocity.py.console.subject import Access, Subject
+from velocity.py.formats.errors import InputError
+from velocity.py.monitoring.queues import describe_queues
+from velocity.py.runtime.aliases import ALIASES, with_aliases
+from velocity.py.server.guard import hiding_names, visible_collections, visible_health
+
+logger = logging.getLogger("velocity")
+
+
+def _info(request: Request) -> Response:
+    """Describe the database as of the last sample, so that this also responds in an outage."""
+    access, description, started, error = request.sampler.status
+    info = {
+        **vars(description),
+        "uptime": None if started is None else steady_clock() - started,
+        "access": access.value,
+        "error": error,
+        "console_version": __version__,
+        "aliases": list(ALIASES.values()),  # old names in /stats and /health
+    }
+    del info["instance"]
+    if not request.permissions.allows(Role.READ_ONLY):
+        info |= {"location": None, "error": error and "the database is unavailable"}
+    return json_response(info)
+
+
+def _history(request: Request) -> Response:
+    name = request.parameters.get("range", "") or next(iter(RANGES))
+    if name not in RANGES:
+        raise InputError(f"range must be one of {', '.join(RANGES)}, got {name!r:.80}")
+    history = request.sampler.history.read(name, steady_clock(), time.time())
+    return json_response({**history, "interrupted": request.sampler.status.error is not None})
+
+
+def _health(request: Request) -> Response:
+    try:
+        health = request.subject.health()
+    except (UnavailableError, DatabaseClosedError):
+        if (successor := request.sampler.source.successor(request.subject)) is None:
+            raise
+        health = successor.health()
+    health = visible_health(request.permissions, health)
+    return json_response(asdict(health), 200 if health.ok else 503)
+
+
+def _cluster(request: Request) -> Response:
+    """List the nodes with their lag in seconds, where it is known. Empty without a cluster."""
+    db = request.db
+    if db.config.cluster is None:
+        return json_response([])
+    lags = db.cluster.lags()
+    members = db.cluster.members()
+    return json_response(
+        [{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members]
+    )
+
+
+def _metrics(request: Request) -> Response:
+    if not request.subject.has_activity:
+        raise ConfigError("metrics require a connection to the process that runs the database")
+    if request.subject.access is Access.CLIENT:
+        request.subject.describe()  # raises in an outage, in which the collector is only empty
+    collector = request.db.metrics()
+    from prometheus_client import CONTENT_TYPE_LATEST
+
+    return Response(200, CONTENT_TYPE_LATEST, exposition([collector]))
+
+
+def exposition(collectors: Sequence[Any]) -> bytes:
+    """Return metrics in the text format of Prometheus."""
+    from prometheus_client import CollectorRegistry, generate_latest
+
+    registry = CollectorRegistry()
+    for collector in collectors:
+        registry.register(collector)
+    return generate_latest(registry)
+
+
+def _collections(request: Request) -> Response:
+    described = []
+    for name in visible_collections(request.permissions, request.db.list_collections()):
+        with suppress(NotFoundError):  # dropped concurrently
+            described.append(_collection(request.subject, request.db.collection(name)))
+    return json_response(described)
+
+
+def _collection(subject: Subject, collection: Collection) -> dict[str, Any]:
+    unknown = {Access.FILES: ["memory"], Access.STORAGE: ["memory", "entries"]}
+    hidden = dict.fromkeys(unknown.get(subject.access, ()))
+    indexes = [vars(index) | hidden for index in collection.indexes]
+    return describe_collection(collection) | {"indexes": indexes}
+
+
+def _queues(request: Request) -> Response:
+    names = visible_collections(request.permissions, request.db.list_queues())
+    return json_response(describe_queues(request.db, names))
+
+
+ROUTES: dict[str, Callable[[Request], Response]] = {
+    "/health": _health,
+    "/info": _info,
+    "/stats": lambda request: json_response(request.subject.figures()),
+    "/metrics": _metrics,
+    "/calls": lambda request: json_response(request.subject.calls()),
+    "/slow-queries": lambda request: json_response(request.subject.slow_queries()),
+    "/history": _history,
+    "/cluster": _cluster,
+    "/collections": _collections,
+    "/queues": _queues,
+    "/documents": queries.documents,
+    "/count": queries.count,
+}
+QUERIES = {"/collections", "/queues", "/documents", "/count"}  # these can take long
+# These serve roles that are limited to collections. The others require one on the entire database.
+_FOR_ANY_ROLE = {"/health", "/info", "/cluster", *QUERIES}
+_STATUSES: dict[type[Exception], int] = {
+    **dict.fromkeys((InputError, QueryError, SchemaError), 400),
+    PermissionDeniedError: 403,
+    NotFoundError: 404,
+    MemoryLimitError: 422,
+    ConfigError: 501,
+    QueryTimeoutError: 504,
+}
+
+
+def respond(request: Request) -> Response:
+    """Handle a request for a path in ROUTES, and convert errors to error responses."""
+    try:
+        if request.path not in _FOR_ANY_ROLE:
+            request.permissions.require(request.path, Role.READ_ONLY)
+        with hiding_names(request.permissions):
+            return ROUTES[request.path](request)
+    except (VelocityError, InputError) as error:
+        statuses = (status for kind, status in _STATUSES.items() if isinstance(error, kind))
+        return error_response(next(statuses, 503), request.subject.message_of(error))
+    except Exception:  # a dropped connection would look like an outage
+        logger.exception("web UI: a request for %s failed", request.path)
+        return error_response(500, "internal error. The server's log output has the details")

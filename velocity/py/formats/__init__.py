@@ -1,0 +1,1 @@
+"""The file formats of import and export. The entry points are readers.py and writers.py."""

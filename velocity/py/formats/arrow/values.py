@@ -1,0 +1,196 @@
+"""Converts Arrow arrays to field values, and reports the columns whose values change."""
+
+from __future__ import annotations
+
+import struct
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from decimal import Decimal
+from itertools import islice
+from typing import Any
+
+from velocity.py.formats.conversion import object_of, to_field_value
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.limits import DOCUMENT_MAX, YEARS, too_large
+from velocity.py.formats.notes import Notes
+from velocity.py.formats.options import ReadOptions
+
+Convert = Callable[[Any], list[Any]]  # from an array
+
+_EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
+_NATIVE_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.bool8")
+_DAY = 86_400  # seconds
+
+
+def _check_names(names: Sequence[str], parent: str = "") -> None:
+    """Raise InputError for a duplicate name, because the values of one column would be lost."""
+    for name, count in Counter(names).items():
+        if count > 1:
+            raise InputError(f"duplicate column name {parent + name!r}. Rename one column")
+
+
+def nanoseconds_note(path: str) -> str:
+    return f"column {path!r} has nanoseconds, which are truncated to microseconds"
+
+
+class Converters:
+    """Builds the converters of a file's columns."""
+
+    def __init__(self, options: ReadOptions, notes: Notes) -> None:
+        import pyarrow
+
+        self.notes = notes
+        self._pyarrow, self._types = pyarrow, pyarrow.types
+        self._type_of = options._replace(guess=True).type_of  # only what --types specifies
+        self._intervals: Iterator[bool] = iter(())
+
+    def of_schema(self, schema: Any, intervals: Iterable[bool] = ()) -> dict[str, Convert]:
+        """`intervals` has for each leaf column whether its type is Parquet's INTERVAL."""
+        _check_names(schema.names)
+        self._intervals = iter(intervals)
+        return {field.name: self._of_field(field, field.name) for field in schema}
+
+    def _of_field(self, field: Any, path: str) -> Convert:
+        """Return a converter, which raises InputError if any value of the array is invalid."""
+        kind = field.type
+        name = getattr(kind, "extension_name", None) or (field.metadata or {}).get(_EXTENSION)
+        if not name or name in _NATIVE_EXTENSIONS:
+            return self._of_type(kind, path)
+        storage = getattr(kind, "storage_type", kind)
+        self.notes.add(
+            f"column {path!r} has an extension type, such as a pandas period, and is imported as "
+            f"its underlying {'integers' if self._types.is_integer(storage) else 'values'}"
+        )
+        convert = self._of_type(storage, path)
+        return lambda array: convert(getattr(array, "storage", array))
+
+    def _of_type(self, kind: Any, path: str) -> Convert:
+        types = self._types
+        if types.is_dictionary(kind):
+            return self._dictionary(self._of_type(kind.value_type, path))
+        if types.is_struct(kind):
+            return self._struct(kind, path)
+        if types.is_map(kind):
+            return self._map(kind, path)
+        if hasattr(kind, "value_field"):
+            return self._list(self._of_field(kind.value_field, path))
+        if next(self._intervals, False):
+            return self._each(path, lambda data: self._interval(path, *_parquet_interval(data)))
+        if kind == self._pyarrow.month_day_nano_interval():
+            return self._each(path, lambda parts: self._interval(path, *parts))
+        if types.is_decimal(kind) and self._type_of(path) == "string":
+            return self._each(path, "{:f}".format)
+        plain = types.is_integer, types.is_floating, types.is_boolean, types.is_string
+        convert = self._each(path, None if any(each(kind) for each in plain) else to_field_value)
+        if types.is_time(kind):
+            convert = self._times(convert)
+        if getattr(kind, "unit", None) == "ns":
+            return lambda array: convert(self._microseconds(array, path))
+        return convert
+
+    def _times(self, convert: Convert) -> Convert:
+        """Keep the end of the day, which pyarrow converts to its beginning."""
+
+        def converted(array: Any) -> list[Any]:
+            end = _DAY * {"s": 1, "ms": 10**3, "us": 10**6}[array.type.unit]
+            ticks = array.view(f"int{array.type.bit_width}").to_pylist()
+            return ["24:00:00" if t == end else text for t, text in zip(ticks, convert(array))]
+
+        return converted
+
+    def _each(self, path: str, convert: Callable[[Any], Any] | None) -> Convert:
+        def converted(array: Any) -> list[Any]:
+            try:
+                values: list[Any] = array.to_pylist()
+                return [v if v is None else convert(v) for v in values] if convert else values
+            except (InputError, ArithmeticError, LookupError, ValueError) as error:
+                is_date = self._types.is_timestamp(array.type) or self._types.is_date(array.type)
+                is_far = is_date and isinstance(error, OverflowError)
+                reason = f"a date must be {YEARS}" if is_far else str(error)
+                if not isinstance(error, InputError):
+                    reason = f"cannot read a value: {reason}"
+                raise InputError(f"{reason} (column {path!r})") from None
+
+        return converted
+
+    def _dictionary(self, convert: Convert) -> Convert:
+        """Convert each value once, and only if it is used."""
+
+        def converted(array: Any) -> list[Any]:
+            used, dictionary = array.indices.unique().drop_null(), array.dictionary
+            if self._types.is_string_view(dictionary.type):  # as from polars. It has no take()
+                dictionary = dictionary.cast("large_string")
+            values = dict(zip(used.to_pylist(), convert(dictionary.take(used))))
+            return list(map(values.get, array.indices.to_pylist()))
+
+        return converted
+
+    def _struct(self, kind: Any, path: str) -> Convert:
+        names = [field.name for field in kind]
+        _check_names(names, f"{path}.")
+        if set(names) - {"typed_value"} == {"metadata", "value"} and all(
+            self._types.is_binary(getattr(each, "value_type", each))
+            for each in (kind.field("metadata").type, kind.field("value").type)
+        ):
+            self.notes.add(
+                f"column {path!r} is a variant, and is imported in its binary encoding. To get its "
+                "values, cast it to JSON when you write the file"
+            )
+        converts = [self._of_field(field, f"{path}.{field.name}") for field in kind]
+
+        def converted(array: Any) -> list[Any]:
+            columns = [convert(child) for convert, child in zip(converts, array.flatten())]
+            rows = zip(array.is_valid().to_pylist(), *columns)
+            return [dict(zip(names, row)) if is_valid else None for is_valid, *row in rows]
+
+        return converted
+
+    def _map(self, kind: Any, path: str) -> Convert:
+        keys, items = self._of_field(kind.key_field, path), self._of_field(kind.item_field, path)
+        entries = self._pyarrow.list_(self._pyarrow.struct([kind.key_field, kind.item_field]))
+        lists = self._list(lambda pairs: list(zip(keys(pairs.field(0)), items(pairs.field(1)))))
+
+        def converted(array: Any) -> list[Any]:
+            return [p if p is None else object_of(p) for p in lists(array.cast(entries))]
+
+        return converted
+
+    def _list(self, convert: Convert) -> Convert:
+        def converted(array: Any) -> list[Any]:
+            from pyarrow.compute import list_value_length
+
+            lengths = list_value_length(array).to_pylist()
+            if sum(filter(None, lengths)) > DOCUMENT_MAX:
+                raise too_large()
+            items = iter(convert(array.flatten()))
+            return [None if length is None else list(islice(items, length)) for length in lengths]
+
+        return converted
+
+    def _microseconds(self, array: Any, path: str) -> Any:
+        """Cast an array of nanoseconds."""
+        kind, pyarrow = array.type, self._pyarrow
+        if self._types.is_timestamp(kind):
+            coarser = pyarrow.timestamp("us", kind.tz)
+        else:
+            coarser = (pyarrow.time64 if self._types.is_time(kind) else pyarrow.duration)("us")
+        truncated = array.cast(coarser, safe=False)
+        if not truncated.cast(kind).equals(array):
+            self.notes.add(nanoseconds_note(path))
+        return truncated
+
+    def _interval(self, path: str, months: int, days: int, nanoseconds: int) -> float | str:
+        if not months:
+            return (days * _DAY * 10**9 + nanoseconds) / 10**9
+        text = f"P{months}M{days}DT{Decimal(nanoseconds) / 10**9:f}S"
+        self.notes.add(
+            f"column {path!r}: intervals with months have no fixed length, and are imported as "
+            f"strings such as {text}",
+            ("months", path),
+        )
+        return text
+
+
+def _parquet_interval(data: bytes) -> tuple[int, int, int]:
+    months, days, milliseconds = struct.unpack("<III", data)
+    return months, days, milliseconds * 10**6

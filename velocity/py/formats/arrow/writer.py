@@ -1,0 +1,97 @@
+"""Writes Parquet and Arrow files, through pyarrow."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from itertools import islice
+from typing import IO, Any
+
+from velocity.py.formats.selection import Selection, Table
+from velocity.py.formats.shapes import Shape
+from velocity.py.formats.streams import missing_library
+from velocity.py.formats.tabular.cells import text_of
+
+BATCH = 100_000  # rows per row group or record batch
+BATCH_BYTES = 16 << 20  # limits a batch of large rows
+
+
+class _NoCommonType(Exception):
+    """The values of a column do not fit one Arrow type."""
+
+
+def write(file: IO[bytes], selection: Selection, format: str) -> None:
+    try:
+        import pyarrow
+        import pyarrow.parquet
+    except ImportError:
+        raise missing_library(f"--format {format}", "pyarrow") from None
+    with selection.table() as table:
+        types = {name: _column_type(selection, table, name, format) for name in table.columns}
+        text = pyarrow.large_string()
+        schema = pyarrow.schema([(name, text if t is None else t) for name, t in types.items()])
+        if format == "parquet":
+            writer = pyarrow.parquet.ParquetWriter(file, schema, write_page_checksum=True)
+        else:
+            options = pyarrow.ipc.IpcWriteOptions(compression="lz4")
+            writer = pyarrow.ipc.new_file(file, schema, options=options)
+        rows = table.rows()
+        count = max(1, min(BATCH, BATCH_BYTES * len(table) // max(table.size, 1)))
+        with writer:
+            while batch := [fields for _, fields in islice(rows, count)]:
+                arrays = [_array([row.get(name) for row in batch], t) for name, t in types.items()]
+                writer.write_table(pyarrow.table(arrays, schema=schema))
+
+
+def _column_type(selection: Selection, table: Table, name: str, format: str) -> Any:
+    """Return a column's Arrow type, or None if its values must be converted to strings."""
+    effects: list[tuple[str, str]] = []
+    try:
+        kind = _type(table.columns[name], name, format, effects)
+    except _NoCommonType:
+        selection.add_warning(
+            f"column {name!r} is exported as strings because {format} has no type that fits all of "
+            "its values"
+        )
+        return None
+    for path, effect in effects:
+        selection.warn(path, None, effect)
+    return kind if table.columns[name].count else None  # the ids of an empty table
+
+
+def _type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) -> Any:
+    """Return the Arrow type of a shape, and append what it changes to `effects`."""
+    import pyarrow
+
+    if shape.kinds == {int, float} and not shape.has_long_integer:
+        effects.append((path, "integers among floats are exported as floats"))
+        return pyarrow.float64()
+    if len(shape.kinds) > 1 or shape.is_irregular():
+        raise _NoCommonType
+    if shape.items:
+        return pyarrow.list_(_type(shape.items, path, format, effects))
+    if shape.kinds == {dict}:
+        if format == "parquet" and not shape.fields:  # it has no empty structs
+            raise _NoCommonType
+        for name in shape.optional_fields():
+            effects.append((f"{path}.{name}", "missing fields are exported as null"))
+        fields = shape.fields.items()
+        return pyarrow.struct([(n, _type(s, f"{path}.{n}", format, effects)) for n, s in fields])
+    if shape.has_offset:
+        effects.append((path, "datetimes are converted to UTC"))
+    scalars = {
+        bool: pyarrow.bool_(),
+        int: pyarrow.int64(),
+        float: pyarrow.float64(),
+        str: pyarrow.large_string(),
+        bytes: pyarrow.large_binary(),
+        datetime: pyarrow.timestamp("us", "UTC"),
+    }
+    return scalars[next(iter(shape.kinds))] if shape.kinds else pyarrow.null()
+
+
+def _array(values: list[Any], kind: Any) -> Any:
+    import pyarrow
+
+    if kind is not None:
+        return pyarrow.array(values, kind)
+    return pyarrow.array([v if v is None else text_of(v) for v in values], pyarrow.large_string())

@@ -1,0 +1,403 @@
+"""Infers the type of a column. It is converted only if all of its cells convert without loss.
+
+A number such as 1.234 and a date such as 03/04/2024 mean different things in different countries.
+If the file does not resolve the ambiguity, the user must pass an option.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from datetime import date, timedelta
+from typing import NamedTuple
+
+from velocity.py.formats.csv.blocks import Cells
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.notes import quoted
+from velocity.py.formats.options import ReadOptions, null_advice, types_option
+from velocity.py.formats.tabular.cells import DATES, NUMBERS, TEXT, Shape, shape_of
+from velocity.py.language.id_field import ID
+
+_TEXTS_ENOUGH = 100  # this many more texts than values, and no note about the column is useful
+_MARKS = {"point": ".", "comma": ","}
+_DATE_NAME = re.compile(
+    r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
+)
+_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")  # dueDate has two words
+_SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet date, 1927 or later
+_ROUNDED = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number, rounded for display
+
+
+class Example(NamedTuple):
+    line: int
+    cell: str
+
+    def __str__(self) -> str:
+        return f"{self.cell!r} in line {self.line}"
+
+
+class Decision(NamedTuple):
+    """How to convert a column, and what to report about it."""
+
+    type: str
+    notes: Sequence[str] = ()
+    mark: str = "."
+    order: str | None = None
+    plain: bool = False  # the cells are numbers that int() or float() accept as they are
+    padded: Example | None = None  # a number that loses trailing zeros
+
+
+class Conventions(NamedTuple):
+    """What the rest of the file suggests for cells that fit two notations. None: it is unclear."""
+
+    separator: str
+    mark: str | None
+    order: str | None  # of dates with points
+
+
+class Column:
+    """Collects the shapes of a column's cells.
+
+    Attributes:
+        shapes: The first cell of each shape.
+        filled: The number of cells that are not empty.
+    """
+
+    def __init__(self, name: str, is_forced: bool = False) -> None:
+        """`is_forced`: the column is converted even if some cells are text."""
+        self.name = name
+        self.shapes: dict[Shape, Example] = {}
+        self.filled = 0
+        self._is_forced = is_forced
+        self._texts = 0
+        self._blank = 0  # the first line whose cell contains only spaces
+        self._bare = True  # no cell has surrounding spaces or non-ASCII characters
+        self._known = ""  # a pattern for cells that would add nothing new
+        self._spellings: dict[str, str] = {}
+        self._collision = ""
+
+    def add_all(self, lines: Sequence[int], cells: Cells) -> None:
+        is_text = not self._is_forced and 2 * self._texts > self.filled + _TEXTS_ENOUGH
+        filled = cells.filled()
+        self.filled += filled
+        if is_text:
+            self._texts += filled
+        if is_text or not (others := cells.other_than(self._known)):
+            return
+        texts, known = cells.texts(), re.compile(self._known)
+        for index in others:
+            if not known.fullmatch(texts[index]):
+                self._add(lines[index], texts[index])
+                if known.pattern != self._known:
+                    known = re.compile(self._known)
+
+    def _add(self, line: int, cell: str) -> None:
+        text = cell.strip()
+        self._bare = self._bare and text == cell and text.isascii()
+        if not text:
+            self._blank = self._blank or line
+            return
+        shape = shape_of(text)
+        self._texts += shape == TEXT
+        if shape not in self.shapes:
+            self.shapes[shape] = Example(line, text[:80])
+            self._known = "|".join(sorted({"", *map(Shape.pattern, self.shapes)}))
+
+    def kinds(self) -> set[str]:
+        return {shape.kind for shape in self.shapes}
+
+    def _first(self, matches: Callable[[Shape], object]) -> Example | None:
+        return next((example for shape, example in self.shapes.items() if matches(shape)), None)
+
+    def is_numeric(self) -> bool:
+        """Return whether all cells are numbers. 5E-01, inf and (3) only count among others."""
+        return self.kinds() <= NUMBERS and any(
+            shape.kind not in ("power", "special") and not shape.accounting for shape in self.shapes
+        )
+
+    def marks(self) -> set[str]:
+        """Return the decimal marks that the cells require."""
+        return {_MARKS[kind] for kind in self.kinds() & _MARKS.keys()}
+
+    def is_certain(self) -> bool:
+        """Return whether a cell has both thousands separators and decimals, as only numbers do."""
+        return any(shape.grouped and shape.decimals for shape in self.shapes)
+
+    def is_irregular(self) -> bool:
+        """Return whether only some decimals are padded with zeros, as in 1.9 and 1.10."""
+        written = [shape for shape in self.shapes if shape.decimals and not self._is_group(shape)]
+        return (
+            self.is_numeric()
+            and not self.is_certain()
+            and len({shape.decimals for shape in written}) > 1
+            and any(shape.padded and shape.decimals > 1 for shape in written)
+        )
+
+    def _is_group(self, shape: Shape) -> bool:
+        """Return whether the three digits after a shape's separator are thousands."""
+        return "3" in shape.kind and self.marks() == {"," if shape.kind == "point3" else "."}
+
+    def _proves_grouping(self) -> bool:
+        """Return whether the cells are such as 1.200 and 30.
+
+        A program that pads decimals would write 30.000, and one that does not would write 1.2.
+        """
+        is_padded = any(shape.padded and "3" in shape.kind for shape in self.shapes)
+        integer = self.shapes.get(Shape("integer"))
+        return is_padded and integer is not None and len(integer.cell.lstrip("-")) <= 3
+
+    def compare(self, cells: Iterable[str]) -> None:
+        """Search an irregular column for two cells that would become the same number."""
+        for cell in dict.fromkeys(map(str.strip, cells)) if not self._collision else ():
+            if cell and (shape := shape_of(cell)).decimals and not self._is_group(shape):
+                other = self._spellings.setdefault(cell.rstrip("0"), cell)
+                if other != cell:
+                    self._collision = f"{other!r} and {cell!r} would become the same number"
+                    return
+
+    def has_integer_ids(self, is_exact: bool) -> bool:
+        """Return whether the cells are integers as they are printed.
+
+        Unless `is_exact`, they may have surrounding spaces, or all end in .0 as pandas writes.
+        """
+        if is_exact:
+            return self._is_plain() and self.kinds() <= {"integer", "long"}
+        shapes = self.shapes.keys()
+        return shapes <= {Shape("integer"), Shape("long")} or shapes == {Shape("point", 1, True)}
+
+    def _is_plain(self) -> bool:
+        return self._bare and not self._first(
+            lambda shape: shape.grouped or shape.accounting or shape.kind.startswith("comma")
+        )
+
+    def decide(self, options: ReadOptions, usual: Conventions) -> Decision:
+        """Decide the conversion. Raises InputError if the cells are ambiguous."""
+        type, kinds = options.type_of(self.name), self.kinds()
+        if type in ("int", "float"):
+            decision = Decision(type, mark=self._mark(options.decimal, usual.mark, type == "int"))
+        elif type == "date":
+            decision = Decision(type, order=options.dates or self._order(None, usual.order))
+        elif type != "auto":
+            decision = Decision(type)
+        elif self.is_numeric():
+            decision = self._numbers(options.decimal, usual)
+        elif kinds in ({"boolean"}, {"time"}):
+            decision = Decision("bool" if "boolean" in kinds else "datetime")
+        elif kinds and kinds <= DATES:
+            decision = self._dates(options.dates, usual.order)
+        else:
+            decision = self._text()
+        if not self._blank or decision.type == "string":
+            return decision
+        note = (
+            f"column {self.name!r}: cells with only spaces, as in line {self._blank}, are imported "
+            f"as null. To keep them, use {types_option(self.name, 'string')}"
+        )
+        return decision._replace(notes=[*decision.notes, note])
+
+    def _strings(self, reason: str) -> Decision:
+        return Decision("string", [f"column {self.name!r} is imported as strings because {reason}"])
+
+    def _text(self) -> Decision:
+        if not self.shapes or 2 * self._texts > self.filled:
+            return Decision("string")
+        if short := self._first(lambda shape: shape.kind == "short"):
+            return self._strings(
+                f"{short} has a two-digit year. If it is a date, save it with a four-digit year"
+            )
+        if text := self.shapes.get(TEXT):
+            return self._strings(f"line {text.line} has {text.cell!r}{null_advice(text.cell)}")
+        return Decision("string")
+
+    def _unproven_group(self, mark: str | None) -> Example | None:
+        """Return a cell that the mark would multiply by 1,000 without evidence in this column."""
+        if self.marks() or self._proves_grouping():
+            return None
+        return self._first(lambda shape: "3" in shape.kind and _MARKS[shape.kind[:-1]] != mark)
+
+    def _mark(self, decimal: str | None, usual_mark: str | None, is_int: bool = False) -> str:
+        marks = self.marks()
+        if not is_int and self._unproven_group(usual_mark):
+            usual_mark = None
+        mark = decimal or (marks.pop() if len(marks) == 1 else usual_mark)
+        if mark is None and (three := self._first(lambda shape: "3" in shape.kind)):
+            raise InputError(
+                f"line {three.line}: {three.cell} in column {self.name!r} is ambiguous: it may "
+                "have a decimal mark or a thousands separator. Specify the decimal mark with "
+                f"--decimal ',' or --decimal '.', or use {types_option(self.name, 'string')}"
+            )
+        return mark or "."
+
+    def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
+        marks, separator = self.marks(), usual.separator
+        if len(marks) > 1:
+            return self._strings("it has both decimal points and decimal commas")
+        marked = self._first(lambda shape: shape.kind in _MARKS)
+        if decimal and marks - {decimal}:
+            return self._strings(f"{marked} is not a number with the decimal mark {decimal!r}")
+        may_be_list = separator == "," or (separator != ";" and self.is_irregular())
+        if not decimal and marks == {","} and may_be_list and not self.is_certain():
+            return self._strings(
+                f"{marked} may be a list or a code. If it is a number, use --decimal ',' or "
+                f"{types_option(self.name, 'float')}"
+            )
+        if not decimal and separator == "," and (group := self._unproven_group(".")):
+            return self._strings(
+                f"{group} may be a list or a code. If it is a number, specify the decimal mark "
+                "with --decimal '.' or --decimal ','"
+            )
+        if self._collision:
+            advice = types_option(self.name, "float")
+            return self._strings(f"{self._collision}. To convert them, use {advice}")
+        mark = self._mark(decimal, usual.mark)
+        thousands = "comma3" if mark == "." else "point3"
+        is_whole = all(
+            shape.kind in ("integer", "long", thousands) or (shape.grouped and not shape.decimals)
+            for shape in self.shapes
+        )
+        plain = self._is_plain() and not self.kinds() & {thousands, "special"}
+        notes = [] if decimal else self._notation_notes(mark, thousands, separator)
+        return Decision(
+            "int" if is_whole else "float",
+            [*notes, *self._doubts()],
+            mark,
+            plain=plain and (is_whole or "long" not in self.kinds()),
+            padded=self._first(
+                lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
+            ),
+        )
+
+    def _notation_notes(self, mark: str, thousands: str, separator: str) -> list[str]:
+        """Report a notation other than 1234.5, and a decimal point that is only assumed."""
+        if example := self._first(lambda shape: shape.grouped or shape.kind == thousands):
+            notation = "thousands separators"
+        elif mark == "," and (example := self._first(lambda shape: "comma" in shape.kind)):
+            notation = "a decimal comma"
+        elif separator != "," and not self.marks():
+            example, notation = self._first(lambda shape: "3" in shape.kind), "a decimal point"
+        if example is None:
+            return []
+        return [
+            f"column {self.name!r}: {example} is read as a number with {notation}. To change that, "
+            f"use --decimal or {types_option(self.name, 'string')}"
+        ]
+
+    def _doubts(self) -> list[str]:
+        """Report numbers that may be something else, or may have been rounded."""
+        name, notes, first = self.name, [], next(iter(self.shapes.values()))
+        if negative := self._first(lambda shape: shape.accounting):
+            notes.append(
+                f"column {name!r}: {negative} is read as a negative number. To keep the text, use "
+                f"{types_option(name, 'string')}"
+            )
+        if _ROUNDED.fullmatch(first.cell):
+            notes.append(
+                f"column {name!r}: {first.cell} in line {first.line} appears to have been rounded "
+                "by a spreadsheet. To keep all digits, save the column as text or with number "
+                "format 0"
+            )
+        found = _SERIAL.fullmatch(first.cell)
+        if found and _DATE_NAME.search(_HUMP.sub(" ", name[:200])):
+            day = date(1899, 12, 30) + timedelta(int(found[1]))
+            notes.append(
+                f"column {name!r} is imported as numbers. If they are spreadsheet dates "
+                f"({first.cell} in line {first.line} would be {day}), save the column with a date "
+                "format"
+            )
+        return notes
+
+    def _order(self, dates: str | None, usual_order: str | None) -> str:
+        """Return the order of day and month."""
+        order = next((shape.order for shape in self.shapes if shape.order), dates)
+        unclear = ("day2",) if usual_order else ("day2", "dotted")
+        if order is None and (example := self._first(lambda shape: shape.kind in unclear)):
+            raise InputError(
+                f"line {example.line}: {example.cell} in column {self.name!r} is ambiguous: it may "
+                "start with the day or the month. Use --dates dmy or --dates mdy, or "
+                f"{types_option(self.name, 'string')}"
+            )
+        return order or "dmy"
+
+    def _dates(self, dates: str | None, usual_order: str | None) -> Decision:
+        if len({shape.order for shape in self.shapes} - {""}) > 1:
+            return self._strings("some of its dates start with the day and others with the month")
+        if not dates and (short := self._first(lambda shape: shape.versionlike)):
+            return self._strings(
+                f"{short} may be a version. If it is a date, use --dates dmy or --dates mdy"
+            )
+        order = self._order(dates, usual_order)
+        if order == dates:
+            return Decision("date", order=order)
+        first = next(iter(self.shapes.values()))
+        note = f"column {self.name!r}: dates are converted to YYYY-MM-DD, such as {first.cell!r}"
+        if proof := self._first(lambda shape: shape.order):
+            note += f", in the order {order} because of {proof}"
+            note += f", despite --dates {dates}" if dates else ""
+        elif "dotted" in self.kinds():
+            note += ", with the day first. Use --dates mdy if the month is first"
+        note += f". To keep them as written, use {types_option(self.name, 'string')}"
+        return Decision("date", [note], order=order)
+
+
+def decide_all(
+    columns: Sequence[Column], options: ReadOptions, separator: str, is_export: bool
+) -> list[Decision]:
+    """Decide the conversion of each column. Raises InputError if one is ambiguous.
+
+    Ids are kept as they are written. An export has decimal points, whatever its delimiter.
+    """
+    has_exact_name = any(column.name == options.id_field for column in columns)
+
+    def is_string(column: Column) -> bool:
+        name, type = column.name, options.type_of(column.name)
+        is_id = name in (ID, options.id_field) or (not has_exact_name and options.is_id(name))
+        if is_id and type == "auto":
+            return not column.has_integer_ids(is_export or name == ID)
+        return type == "string"
+
+    converted = [column for column in columns if not is_string(column)]
+    has_month_first = any(shape.order == "mdy" for each in converted for shape in each.shapes)
+    usual = Conventions(
+        "," if is_export else separator,
+        "." if is_export else usual_mark(converted, separator),
+        None if has_month_first else "dmy",
+    )
+    return [
+        Decision("string") if is_string(column) else column.decide(options, usual)
+        for column in columns
+    ]
+
+
+def padding_notes(names: Sequence[str], decisions: Sequence[Decision]) -> list[str]:
+    """Return one note for all columns whose numbers lose trailing zeros."""
+    padded = {name: each.padded for name, each in zip(names, decisions) if each.padded}
+    if not padded:
+        return []
+    first, *others = padded
+    return [
+        f"column {first!r}: {padded[first]} loses its trailing zeros"
+        f"{f', as do numbers in {quoted(others)}' if others else ''}. For versions or codes, use "
+        f"{types_option(first, 'string')}"
+    ]
+
+
+def usual_mark(columns: Iterable[Column], separator: str) -> str | None:
+    """Return the decimal mark for columns that fit both, or None if the file does not imply one.
+
+    Spreadsheets write decimal points with the delimiter ',' and decimal commas with ';'. A column
+    that may hold lists, codes or versions is no evidence. This mark alone never makes a
+    separator one of thousands.
+    """
+    numeric = [column for column in columns if column.is_numeric()]
+    marks = {mark for column in numeric for mark in column.marks()}
+    if separator == "," and "," not in marks:
+        return "."
+    if len(marks) != 1:
+        return None
+    mark = marks.pop()
+    for column in (column for column in numeric if column.marks()):
+        has_decimals = any(shape.decimals for shape in column.shapes if shape.kind in _MARKS)
+        is_likely = has_decimals and not column.is_irregular() and (mark == "." or separator == ";")
+        if is_likely or column.is_certain():
+            return mark
+    return None

@@ -1,0 +1,257 @@
+"""Reads CSV and TSV files, including the variants that spreadsheets write.
+
+The file is read at least twice: first to infer the column types from all rows, then to convert
+them. An ambiguity is therefore found before the first document is returned.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import repeat
+from typing import Any, NamedTuple
+
+from velocity._core.suggestions import did_you_mean
+from velocity.py.formats.csv.blocks import Block, Cells
+from velocity.py.formats.csv.body import Body, Failure
+from velocity.py.formats.csv.dialect import SAMPLE, declared_separator, detect, export_separator
+from velocity.py.formats.csv.inference import (
+    Column,
+    Decision,
+    decide_all,
+    padding_notes,
+    usual_mark,
+)
+from velocity.py.formats.csv.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
+from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.streams import Text
+from velocity.py.formats.tabular.cells import converter, mismatch, to_float, unguarded
+from velocity.py.formats.tabular.header import SAMPLE_ROWS, Row, find_header
+from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
+
+COLUMN_NOTES_MAX = 50
+
+_FIELD_SIZE = 12  # bytes that a stored field takes in addition to its name and text
+_UNGUARDED = (
+    "the apostrophe in cells such as '=A1, which protects them in a spreadsheet, is removed. Use "
+    "--no-guess to keep it"
+)
+
+
+class Run(NamedTuple):
+    """Consecutive valid rows, both as documents and as columns."""
+
+    lines: Sequence[int]
+    documents: list[dict[str, Any]]
+    columns: dict[str, list[Any]]
+    size: int  # a rough estimate of the documents' size in bytes
+
+
+class Delimited:
+    """The rows of a file as documents."""
+
+    def __init__(
+        self, file: io.BufferedReader, start: bytes, options: ReadOptions, notes: list[str]
+    ) -> None:
+        """Inspect a seekable file, whose first bytes are `start`. Decisions are added to `notes`.
+
+        Raises InputError if the file is ambiguous.
+        """
+        self._file, self._start, self._begin = file, start, file.tell()
+        self._options, self._notes = options, notes
+        encoding = json.detect_encoding(start).upper()
+        if not options.encoding and not encoding.startswith("UTF-8"):
+            notes.append(f"the encoding is {encoding}. Use --encoding to change it")
+        exported = export_separator(start, options)
+        self._is_export = exported is not None
+        # An export has no titles or totals, and its names and line breaks are meant as they are.
+        self._layout = options._replace(guess=options.guess and not exported)
+        self._skipped = 0
+        declared = declared_separator(self._sample())
+        self._skipped = options.header_row - 1 if options.header_row else int(declared is not None)
+        separator = options.separator or declared or exported
+        self._dialect = detect(self._sample(), self._layout._replace(separator=separator), notes)
+        self._header = find_header(self._first_rows(), self._layout, "line", notes)
+        self._check_types()
+        size = os.fstat(file.fileno()).st_size
+        self._body = Body(self._dialect, self._header, options, self._is_export, size)
+        self._totals_line = 0
+        self._decisions = self._decide(self._inspect())
+
+    def __iter__(self) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
+        for run in self.runs():
+            yield from zip(run.lines, run.documents) if isinstance(run, Run) else [run]
+
+    def runs(self) -> Iterator[Run | Failure]:
+        """Yield the documents in runs. A CorruptInputError is always the last value."""
+        for block in self._body.blocks(self._tokenizer(), self._totals_line):
+            if isinstance(block, Block):
+                yield from self._converted(block)
+            else:
+                yield block
+
+    def _tokenizer(self) -> Tokenizer:
+        self._file.seek(self._begin)
+        text = Text(self._file, self._start, self._options.encoding, self._layout.guess)
+        return Tokenizer(text, self._skipped)
+
+    def _blocks(self) -> Iterator[Block]:
+        blocks = self._body.blocks(self._tokenizer(), self._totals_line)
+        return (block for block in blocks if isinstance(block, Block))
+
+    def _sample(self) -> str:
+        tokenizer = self._tokenizer()
+        try:
+            return tokenizer.piece()[:SAMPLE]
+        except CorruptInputError as error:
+            raise Failure(tokenizer.first_line, error).located() from None
+
+    def _first_rows(self) -> list[Row]:
+        """Return the rows in which to search for the header. Later errors are reported later."""
+        rows: list[Row] = []
+        tokenizer, size = self._tokenizer(), 0
+        for line, cells in tokenizer.all_rows(self._dialect):
+            if isinstance(cells, InputError):
+                if not rows and not self._options.header:
+                    raise Failure(line, cells).located()
+            elif any(map(str.strip, cells) if self._layout.guess else cells):
+                rows.append(Row(line, cells))
+            size += tokenizer.size
+            if len(rows) == SAMPLE_ROWS or (size > 4 * PIECE and len(rows) > 1):
+                break
+        if rows and self._unguards():
+            rows[0] = Row(rows[0].line, list(map(unguarded, rows[0].cells)))
+        return rows
+
+    def _unguards(self) -> bool:
+        return self._is_export or self._options.guess
+
+    def _check_types(self) -> None:
+        names = self._header.names
+        unknown = self._options.types.keys() - {ALL_COLUMNS, *names}
+        if names and unknown:
+            name = min(unknown)
+            raise InputError(f"--types: column {name!r} not found{did_you_mean(name, names)}")
+
+    def _inspect(self) -> list[Column]:
+        """Read the file, and return what was found in each column."""
+        forced = ("int", "float", "date")
+        columns = [
+            Column(each, self._options.type_of(each) in forced) for each in self._header.names
+        ]
+        rows, held = 0, None  # the last block is held back, since it may end with a row of totals
+        for block in self._body.blocks(self._tokenizer(), notes=self._notes):
+            if isinstance(block, Block):
+                rows += _add(columns, held) if held else 0
+                held = block
+            elif isinstance(block.error, CorruptInputError) and not self._options.partial:
+                raise block.located()
+        if held:
+            rows += _add(columns, held.part(slice(-1)))
+            if self._layout.guess and self._is_totals(columns, rows, held.lines[-1], held.row(-1)):
+                self._totals_line = held.lines[-1]
+            else:
+                _add(columns, held.part(slice(-1, None)))
+        irregular = [
+            at
+            for at, column in enumerate(columns)
+            if column.is_irregular() and self._options.type_of(column.name) == "auto"
+        ]
+        for block in self._blocks() if irregular else ():
+            for at in irregular:
+                columns[at].compare(block.columns[at].texts())
+        return columns
+
+    def _is_totals(self, columns: list[Column], rows: int, line: int, cells: list[str]) -> bool:
+        summed = totals_columns(cells, rows, [column.filled for column in columns])
+        if summed is None:
+            return False
+        usual = self._options.decimal or usual_mark(columns, self._dialect.separator) or "."
+        marks = {at: min(columns[at].marks(), default=usual) for at in summed}
+        totals = {at: Sum() for at in summed}
+        for block in self._blocks():
+            others = block.part(slice(-1)) if block.lines[-1] == line else block
+            for at, mark in marks.items():
+                for cell in others.columns[at].texts():
+                    totals[at].add(_number(cell, mark))
+        pairs = [(_number(cells[at], mark), totals[at]) for at, mark in marks.items()]
+        return are_totals(cells, pairs, f"line {line}", self._notes)
+
+    def _decide(self, columns: list[Column]) -> list[Decision]:
+        decisions = decide_all(columns, self._options, self._dialect.separator, self._is_export)
+        notes = [note for decision in decisions for note in decision.notes]
+        self._notes += notes[:COLUMN_NOTES_MAX]
+        if notes[COLUMN_NOTES_MAX:]:
+            self._notes.append(f"{len(notes) - COLUMN_NOTES_MAX} more notes on columns are omitted")
+        self._notes += padding_notes(self._header.names, decisions)
+        return decisions
+
+    def _converted(self, block: Block) -> Iterator[Run | Failure]:
+        names = self._header.names
+        errors: dict[int, InputError] = {}  # by the index of the row
+        columns = [
+            self._values(name, decision, cells, errors)
+            for name, decision, cells in zip(names, self._decisions, block.columns)
+        ]
+        documents = list(map(dict, map(zip, repeat(names), zip(*columns))))
+        if self._header.unnamed:
+            documents = list(map(self._header.drop_unnamed, documents))
+        begin, names_size = 0, sum(len(name) + _FIELD_SIZE for name in names)
+        for end in [*sorted(errors), len(documents)]:
+            if begin < end:
+                parts = {name: values[begin:end] for name, values in zip(names, columns)}
+                size = (end - begin) * (names_size + block.size // len(documents))
+                yield Run(block.lines[begin:end], documents[begin:end], parts, size)
+            if end in errors:
+                yield Failure(block.lines[end], errors[end])
+            begin = end + 1
+
+    def _values(
+        self, name: str, decision: Decision, cells: Cells, errors: dict[int, InputError]
+    ) -> list[Any]:
+        """Convert the cells of a column, and add those that do not have its type to `errors`."""
+        if decision.type == "string":
+            return self._strings(cells)
+        if decision.plain:
+            with suppress(ValueError):  # the file has changed since it was inspected
+                return cells.numbers(int if decision.type == "int" else float)
+        convert = converter(decision.type, decision.mark, decision.order)
+        texts, values = cells.texts(), {}
+        for cell in set(texts):
+            with suppress(ValueError):
+                text = unguarded(cell).strip()
+                values[cell] = convert(text) if text else None
+        if not all(map(values.__contains__, texts)):
+            for at, cell in enumerate(texts):
+                if cell not in values:
+                    errors.setdefault(at, mismatch(name, decision.type, cell))
+        return list(map(values.get, texts))
+
+    def _strings(self, cells: Cells) -> list[Any]:
+        if self._options.guess:
+            strings = cells.strings()
+        else:
+            strings = ["" if text is QUOTED_EMPTY else text or None for text in cells.texts()]
+        if not self._unguards() or "\n'" not in "\n" + "\n".join(filter(None, strings)):
+            return strings
+        restored = [each and unguarded(each) for each in strings]
+        if not self._is_export and restored != strings and _UNGUARDED not in self._notes:
+            self._notes.append(_UNGUARDED)
+        return restored
+
+
+def _add(columns: list[Column], block: Block) -> int:
+    for column, cells in zip(columns, block.columns):
+        column.add_all(block.lines, cells)
+    return len(block.lines)
+
+
+def _number(cell: str, mark: str) -> float | None:
+    try:
+        return to_float(cell.strip(), mark)
+    except ValueError:
+        return None

@@ -1,0 +1,107 @@
+"""Writes CSV and TSV files, and warns of values that import would read differently."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from typing import IO, Any
+
+from velocity.py.formats.csv.blocks import block_of
+from velocity.py.formats.csv.inference import Column, decide_all
+from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
+from velocity.py.formats.csv_rows import writer
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.selection import Selection, Table
+from velocity.py.formats.tabular.cells import guarded, text_of
+from velocity.py.language.id_field import ID
+
+_SPECIAL = re.compile(r'^ |[,\t"\r\n]')
+_TYPES = {str: "string", int: "int", float: "float", bool: "bool", datetime: "datetime"}
+
+
+def write(file: IO[bytes], selection: Selection, separator: str) -> None:
+    """Write UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
+    text = io.TextIOWrapper(file, "utf-8-sig", newline="")
+    with selection.table() as table:
+        text.write(_header(list(map(guarded, table.columns)), separator))
+        # With quotes, a single column does not depend on the delimiter.
+        quoting = csv.QUOTE_MINIMAL if len(table.columns) > 1 else csv.QUOTE_ALL
+        lines = writer(text, delimiter=separator, quoting=quoting)
+        columns = [Column(name) for name in table.columns]
+        for rows in _chunks(table, selection):
+            for cells in rows:
+                lines.writerow(cells)
+            block = block_of(range(len(rows)), rows, 0)
+            for column, values in zip(columns, block.columns):
+                column.add_all(block.lines, values)
+        _check_names(table, selection)
+        for column in columns:
+            _check_type(column, table.columns[column.name].kinds, selection)
+    text.detach()
+
+
+def _header(names: list[str], separator: str) -> str:
+    """Return the first line. An id field other than _id is quoted, which marks an export."""
+    cells = [
+        '"' + name.replace('"', '""') + '"'
+        if _SPECIAL.search(name) or (at == 0 and name != ID)
+        else name
+        for at, name in enumerate(names)
+    ]
+    return separator.join(cells) + "\r\n"
+
+
+def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
+    """Yield the cells of the rows, in lists of limited size."""
+    rows, total = [], 0
+    for id, document in table.rows():
+        cells = [_cell(document.get(name)) for name in table.columns]
+        if "" in document.values():
+            for name in (name for name, value in document.items() if value == ""):
+                selection.warn(name, id, "empty strings are imported as null")
+        size = sum(map(len, cells)) + 3 * len(cells)
+        if 2 * size > ROW_MAX and size + sum(cell.count('"') for cell in cells) >= ROW_MAX:
+            selection.add_warning(f"import rejects rows of more than {ROW_MAX:,} characters")
+        rows.append(cells)
+        total += size
+        if total > PIECE:
+            yield rows
+            rows, total = [], 0
+    yield rows
+
+
+def _cell(value: Any) -> str:
+    return guarded(value) if isinstance(value, str) else text_of(value)
+
+
+def _check_names(table: Table, selection: Selection) -> None:
+    if "" in table.columns:
+        selection.warn("", None, "a field without a name is imported under a generated name")
+    if len(table.columns) > COLUMNS_MAX:
+        selection.add_warning(f"import rejects files with more than {COLUMNS_MAX:,} columns")
+
+
+def _check_type(column: Column, kinds: set[type], selection: Selection) -> None:
+    """Warn if import would infer another type for a column than its values have."""
+    types = {_TYPES.get(kind, "json") for kind in kinds - {type(None)}}
+    try:
+        (decision,) = decide_all([column], ReadOptions(id_field=selection.id_field), ",", True)
+        read = decision.type
+    except InputError:  # ambiguous dates
+        read = "date"
+    if not types or types == {read} or (column.name == selection.id_field and types == {"string"}):
+        return
+    if len(types) > 1:
+        effect = f"values of different types are all imported as the type {read}"
+    elif types == {"json"}:
+        effect = "lists, objects and bytes are exported as JSON. Import them with --types NAME=json"
+    else:
+        effect = (
+            f"import would infer the type {read}. To keep the type, import with --types "
+            f"NAME={min(types)}"
+        )
+    selection.warn(column.name, None, effect)

@@ -1,0 +1,153 @@
+"""Converts the rows of a spreadsheet, whose cells have types, to documents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
+from typing import Any
+
+from velocity.py.formats.conversion import to_field_value
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions, null_advice, types_option
+from velocity.py.formats.tabular.cells import shape_of
+from velocity.py.formats.tabular.header import (
+    EMPTY_ROW,
+    REPEATED_HEADER,
+    SAMPLE_ROWS,
+    Header,
+    Occurrences,
+    Row,
+    filled,
+    find_header,
+    too_many_cells,
+)
+from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
+from velocity.py.language.id_field import ID
+
+_TYPES = {"integer": "int", "long": "int", "boolean": "bool", "time": "datetime"} | {
+    **dict.fromkeys(("point", "point3", "comma", "comma3", "power", "special"), "float"),
+    **dict.fromkeys(("day2", "dotted", "slashed", "month"), "date"),
+}
+
+
+def documents(
+    rows: Iterable[tuple[int, Sequence[Any]]], options: ReadOptions, notes: list[str]
+) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
+    """Yield the documents of a sheet with their row numbers. `rows` has the values of the cells."""
+    start = options.header_row or 0
+    used = (row for row in rows if row[0] >= start)
+    first = list(islice(used, SAMPLE_ROWS))
+    if first and first[0][1][0] == ID:  # an export
+        options = options._replace(guess=False)
+    sample = [Row(at, _texts(cells)) for at, cells in first]
+    sample = [row for row in sample if (filled if options.guess else any)(row.cells)]
+    header = find_header(sample, options, "row", notes)
+    columns = [_Column(name, options) for name in header.names]
+    count, held = 0, None  # the last row is held back, since it may be a row of totals
+    for number, cells in _body(chain(first, used), header, options, notes):
+        if held:
+            count += 1
+            yield held[0], _document(header, columns, *held)
+        held = number, cells
+    if held and not (options.guess and _is_totals(columns, count, *held, notes)):
+        yield held[0], _document(header, columns, *held)
+    notes += filter(None, (column.note() for column in columns))
+
+
+def _texts(cells: Sequence[Any]) -> list[str]:
+    return ["" if cell is None else str(cell) for cell in cells]
+
+
+def _body(
+    rows: Iterable[tuple[int, Sequence[Any]]],
+    header: Header,
+    options: ReadOptions,
+    notes: list[str],
+) -> Iterator[tuple[int, list[Any] | InputError]]:
+    """Yield the rows below the header, each with one cell per column."""
+    width, names = len(header.names), set(header.names)
+    is_checked = options.guess and header.may_be_repeated()
+    repeated, empty = Occurrences("row", REPEATED_HEADER), Occurrences("row", EMPTY_ROW)
+    for number, cells in rows:
+        if number <= header.last_line:
+            continue
+        try:
+            if filled(cells[width:]):
+                raise too_many_cells(len(cells), width)
+            may_repeat = is_checked and not names.isdisjoint(cells[:2])
+            if may_repeat and header.is_repeated_by(_texts(cells)):
+                repeated.add(number)
+            elif options.guess and not filled(cells) and any(cells):  # only spaces
+                empty.add(number)
+            else:
+                yield number, [*cells[:width], *[None] * (width - len(cells))]
+        except InputError as error:
+            yield number, error
+    notes += repeated.notes() + empty.notes()
+
+
+def _is_totals(
+    columns: list[_Column], rows: int, number: int, cells: list[Any] | InputError, notes: list[str]
+) -> bool:
+    if isinstance(cells, InputError):
+        return False
+    summed = totals_columns(_texts(cells), rows, [column.filled for column in columns])
+    if summed is None:
+        return False
+    pairs = [(cells[at], columns[at].total) for at in summed]
+    return are_totals(_texts(cells), pairs, f"row {number}", notes)
+
+
+def _document(
+    header: Header, columns: list[_Column], number: int, cells: list[Any] | InputError
+) -> dict[str, Any] | InputError:
+    if isinstance(cells, InputError):
+        return cells
+    for column, cell in zip(columns, cells):
+        if cell is not None:
+            column.add(number, cell)
+    try:
+        return header.drop_unnamed(dict(zip(header.names, map(to_field_value, cells))))
+    except InputError as error:
+        return error
+
+
+class _Column:
+    """Sums a column, and notices text where another type was probably intended."""
+
+    def __init__(self, name: str, options: ReadOptions) -> None:
+        self.filled, self.total = 0, Sum()
+        self._name, self._nulls = name, options.nulls
+        self._is_checked = options.type_of(name) == "auto"
+        self._texts = 0
+        self._first = 0, ""  # the first text, with its row
+        self._types: set[str] = set()  # that the texts could be converted to
+
+    def add(self, number: int, cell: Any) -> None:
+        if not isinstance(cell, str):
+            self.filled += 1
+            self.total.add(cell)
+        elif (text := cell.strip()) and text not in self._nulls:
+            self.filled += 1
+            self._texts += 1
+            self._first = self._first if self._first[0] else (number, text[:80])
+            if "string" not in self._types:
+                self._types.add(_TYPES.get(shape_of(text).kind, "string"))
+
+    def note(self) -> str:
+        number, text = self._first
+        types = self._types - {"int"} if "float" in self._types else self._types
+        if not self._is_checked or not self._texts:
+            return ""
+        if len(types) == 1 and "string" not in types:
+            return (
+                f"column {self._name!r} is imported as strings because the sheet stores values "
+                f"such as {text!r} (row {number}) as text. To convert them, use "
+                f"{types_option(self._name, min(types))}"
+            )
+        if 2 * self._texts > self.filled:
+            return ""
+        return (
+            f"column {self._name!r} has text among values of another type, such as {text!r} in "
+            f"row {number}{null_advice(text)}"
+        )

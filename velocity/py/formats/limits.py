@@ -1,0 +1,25 @@
+"""Limits that reject a document before it is built, if the database could not store it anyway."""
+
+from __future__ import annotations
+
+from velocity.py.formats.errors import InputError
+
+DOCUMENT_MAX = 1 << 24  # bytes of a stored document, in which every value takes at least one
+ENCODED_MAX = 4 * DOCUMENT_MAX  # bytes of a document in a binary format
+DEPTH_MAX = 128  # levels of a stored document
+
+TABLE_ADVICE = "To import a list that it contains, use --table"
+YEARS = "between the years 1 and 9999"
+
+
+def too_large() -> InputError:
+    return InputError(f"the document is too large: it must be at most {DOCUMENT_MAX >> 20} MiB")
+
+
+def too_large_for_one() -> InputError:
+    """Return the error for a format in which the document may be a wrapper around many."""
+    return InputError(f"{too_large()}. {TABLE_ADVICE}")
+
+
+def too_deep() -> InputError:
+    return InputError(f"the document is nested too deeply: it must have at most {DEPTH_MAX} levels")

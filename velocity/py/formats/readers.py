@@ -1,0 +1,177 @@
+"""Reads a file in any format, which is detected from its first bytes and its name."""
+
+from __future__ import annotations
+
+import io
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from itertools import islice
+from typing import Any, NamedTuple
+
+from velocity.py.formats import bson_files, json_values, msgpack_values, sqlite, yaml_files
+from velocity.py.formats.arrow import parquet_folders
+from velocity.py.formats.arrow import reader as columnar
+from velocity.py.formats.compressions import decompressed
+from velocity.py.formats.csv.dialect import export_separator, separates
+from velocity.py.formats.csv.reader import Delimited
+from velocity.py.formats.csv.tokenizer import bounded_lines
+from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.excel import reader as excel
+from velocity.py.formats.extended_json import extended_wrappers
+from velocity.py.formats.extensions import format_of
+from velocity.py.formats.json_text import Wrappers
+from velocity.py.formats.notes import Notes
+from velocity.py.formats.options import ReadOptions, unused_options
+from velocity.py.formats.streams import (
+    START,
+    Text,
+    buffered,
+    chunks_of,
+    is_text,
+    seekable,
+    strip_code_fence,
+    temporary_copy,
+)
+from velocity.py.formats.unsupported import reject_unsupported
+
+FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
+
+_MAGIC = {
+    b"PAR1": "parquet",
+    b"ARROW1": "arrow",
+    b"\xff\xff\xff\xff": "arrow",  # the stream format
+    b"SQLite format 3\0": "sqlite",
+}
+_ZIP = b"PK\x03\x04"
+_CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even without rows
+_NAMED = ("yaml", "csv", "tsv", "bson")  # the extension is more reliable than the first bytes
+
+
+class Source(NamedTuple):
+    """The documents of a file. An unreadable document is replaced by an InputError.
+
+    A CorruptInputError is always the last value.
+    """
+
+    values: Iterable[tuple[int, Any]]  # each with the number of its line, row or document
+    unit: str = "line"
+    wrappers: Wrappers = {}  # the notation for types that the format lacks
+    notes: list[str] = []
+
+
+def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
+    """Read a file. `path` is its name, or "-" for standard input. `opened` closes temporaries."""
+    content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
+    content = strip_code_fence(content, content.peek(START)[:START])
+    start = content.peek(START)[:START]
+    reject_unsupported(start, not options.format and not options.encoding)
+    format = options.format or _format(start, path)
+    if format in _CONTAINERS and not start:
+        raise InputError(f"the {format} file is empty")
+    if format == "json" and not options.format and _implies_table(start, options):
+        format = "csv"
+    lines = unused_options(format, options) if start else ["the file is empty"]
+    if format in ("csv", "tsv"):
+        if content is not file:
+            content = buffered(bounded_lines(chunks_of(content)))
+        separator = options.separator or ("\t" if options.format == "tsv" else None)
+        options = options._replace(format=format, separator=separator)
+        return Source(Delimited(seekable(content, opened), start, options, lines), notes=lines)
+    notes = Notes(lines)
+    if format in ("json", "msgpack"):
+        if format == "json":
+            values = json_values.values(
+                Text(content, start, options.encoding), options.table, notes
+            )
+            if not (options.format or format_of(path) or _is_json(start)) and is_text(start):
+                values = _with_format_advice(values)
+        else:
+            values = msgpack_values.values(content, options.table, notes)
+        return Source(_until_damage(values), "line", extended_wrappers(notes), lines)
+    if format == "yaml":
+        values = yaml_files.documents(Text(content, start, options.encoding), options.table, notes)
+    elif format == "bson":
+        values = bson_files.documents(content, notes)
+    elif format == "sqlite":
+        if path == "-" or content is not file:
+            path = temporary_copy(content, opened).name
+        values = sqlite.rows(path, options.table)
+    elif format == "xlsx":
+        values = excel.rows(seekable(content, opened), options, lines)
+    else:
+        if path != "-":
+            parquet_folders.note_partition(path, notes)
+        values = columnar.rows(seekable(content, opened), format, options, notes)
+    return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
+
+
+def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
+    """Read the Parquet files of a directory."""
+    lines = unused_options("parquet", options)
+    values = parquet_folders.rows(parts, options, Notes(lines))
+    return Source(_until_damage(values), "row", {}, lines)
+
+
+def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
+    """Yield a CorruptInputError as the last value, so that the documents before it are stored."""
+    number = 0
+    try:
+        for number, value in values:
+            yield number, value
+    except CorruptInputError as error:
+        yield number + 1, error
+
+
+def _with_format_advice(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
+    """Explain the first error of a text that is read as JSON because it fits no other format."""
+    for line, value in islice(values, 1):
+        if not isinstance(value, dict):
+            error = value if isinstance(value, InputError) else InputError("not a JSON object")
+            value = type(error)(
+                f"{error}. If the file is not JSON, specify its format, such as --format csv "
+                "--separator ' '"
+            )
+        yield line, value
+    yield from values
+
+
+def _is_json(start: bytes) -> bool:
+    return start.lstrip(b"\xef\xbb\xbf \t\r\n").startswith((b"{", b"["))
+
+
+def _implies_table(start: bytes, options: ReadOptions) -> bool:
+    """Return whether a file of no recognizable format is delimited text."""
+    if options.separator or export_separator(start, options):
+        return True
+    has_layout = options.header or options.header_row or options.quote is not None
+    return bool(has_layout) and not _is_json(start)
+
+
+def _format(start: bytes, path: str) -> str:
+    """Detect the format from the magic bytes, then from the extension, then from the content."""
+    for magic, format in _MAGIC.items():
+        if start.startswith(magic) and (format_of(path) == format or not is_text(start)):
+            return format
+    if start.startswith(_ZIP):
+        if b"xl/" in start or b"[Content_Types].xml" in start or path.lower().endswith("xlsx"):
+            return "xlsx"
+        raise InputError("zip archives are not supported. Extract the file first")
+    named = format_of(path)
+    if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
+        raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")
+    if named in _NAMED:
+        return named
+    if msgpack_values.is_msgpack(start) or (named == "msgpack" and start[:1] not in (b"{", b"[")):
+        return "msgpack"
+    if len(start) > 4 and start[3] == 0 and start[2] == 0 and 0 < start[4] < 0x14:
+        return "bson"
+    if named == "json":
+        return "json"
+    text = start.decode(json.detect_encoding(start), "replace")
+    text = text.lstrip("\ufeff \t\r\n").replace("\r", "\n")
+    if text.startswith("---") or text.startswith("- "):
+        return "yaml"
+    if text[:1] not in ("", "{", "[") and separates(text):
+        return "csv"
+    return "json"

@@ -1,0 +1,139 @@
+"""The documents that export writes, and the warnings about what their format cannot hold."""
+
+from __future__ import annotations
+
+import struct
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import IO, Any
+
+from velocity._core.document import Document
+from velocity.py.api.collection import Collection
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.shapes import Shape
+from velocity.py.language.id_field import ID
+from velocity.py.wire.values import decode_value, encode_value
+
+FIELDS_SHOWN = 10  # in one warning
+_SIZE = struct.Struct("<I")  # precedes each row in a table's file
+
+Row = tuple[str, dict[str, Any]]  # an id, and the fields including the id field
+
+
+class Selection:
+    """The documents of a collection that match a filter."""
+
+    def __init__(self, collection: Collection, filter: Mapping[str, Any], id_field: str) -> None:
+        self.collection = collection
+        self.id_field = id_field
+        self._filter = filter
+        self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field
+        self._general: dict[str, None] = {}
+
+    def __len__(self) -> int:
+        return self.collection.count(self._filter) if self._filter else len(self.collection)
+
+    def documents(self) -> Iterator[Document]:
+        """Yield the documents in id order."""
+        if not self._filter:
+            # Without an end, the scan would follow a writer of ascending ids for ever.
+            for last in list(self.collection.scan(reverse=True, limit=1)):
+                yield from self.collection.scan(end=last.id)
+                yield last
+            return
+        with self.collection.cursor(self._filter, sort=ID) as cursor:
+            yield from cursor
+
+    def rows(self) -> Iterator[Row]:
+        """Yield plain documents. The id field comes first unless the document has it."""
+        kind = None
+        for document in self.documents():
+            fields, id = document.fields, self._exported_id(document)
+            kind = kind or type(id)
+            if type(id) is not kind:
+                effect = "import requires ids of one type, but strings and integers are mixed"
+                self.warn(self.id_field, document.id, effect)
+            if document.expires is not None:
+                self.add_warning(
+                    "expiry times are not exported. To keep them, export JSON or msgpack without "
+                    "--id-field"
+                )
+            rest = fields if self.id_field in fields else {self.id_field: id, **fields}
+            yield document.id, {**rest, self.id_field: id}
+
+    @contextmanager
+    def table(self) -> Iterator[Table]:
+        """Provide the rows as a table, which has a column for every field of any document."""
+        with tempfile.TemporaryFile() as file:
+            table = Table(self.rows(), self.id_field, file)
+            for name in table.shape.optional_fields():
+                self.warn(name, None, "missing fields are exported as null")
+            yield table
+
+    def warn(self, field: str, id: str | None, effect: str) -> None:
+        """Record that a field would not be imported unchanged. `id` is an affected document."""
+        self._effects.setdefault(effect, {}).setdefault(field, id)
+
+    def add_warning(self, warning: str) -> None:
+        """Record a complete warning."""
+        self._general[warning] = None
+
+    def warnings(self) -> list[str]:
+        """Return one line for each effect, with the fields that it applies to."""
+        lines = [f"{effect}: {_listed(fields)}" for effect, fields in self._effects.items()]
+        return [*lines, *self._general]
+
+    def _exported_id(self, document: Document) -> Any:
+        """Return the value of the id field: the id, or the number from which it was derived.
+
+        Raises InputError if the document has a different value in that field.
+        """
+        own = document.fields.get(self.id_field, document.id)
+        if isinstance(own, float) and own.is_integer():  # "1.0" would be a different id
+            own = int(own)
+            self.warn(self.id_field, document.id, "ids that are floats are exported as integers")
+        if type(own) not in (str, int) or str(own) != document.id:
+            raise InputError(
+                f"document {document.id!r} in {self.collection.name!r} already has a field "
+                f"{self.id_field!r} with a different value ({own!r:.80}). Use --id-field to export "
+                "ids to another field"
+            )
+        return own
+
+
+class Table:
+    """Rows and the shapes of their columns.
+
+    The rows are kept in a file, because a second scan could find fields that have no column.
+    """
+
+    def __init__(self, rows: Iterator[Row], id_field: str, file: IO[bytes]) -> None:
+        self.shape = Shape()
+        self.columns = self.shape.fields
+        self.columns[id_field] = Shape()
+        self._file = file
+        for row in rows:
+            self.shape.add_fields(row[1])
+            encoded = encode_value(list(row))
+            file.write(_SIZE.pack(len(encoded)) + encoded)
+        self.size = file.tell()  # approximate, in bytes
+
+    def __len__(self) -> int:
+        return self.shape.objects
+
+    def rows(self) -> Iterator[Row]:
+        self._file.seek(0)
+        for _ in range(len(self)):
+            (size,) = _SIZE.unpack(self._file.read(_SIZE.size))
+            id, fields = decode_value(self._file.read(size))
+            yield id, fields
+
+
+def _listed(fields: dict[str, str | None]) -> str:
+    shown = list(fields.items())[:FIELDS_SHOWN]
+    text = ", ".join(f"{name!r:.80}" for name, _ in shown)
+    if len(fields) > len(shown):
+        text += f" and {len(fields) - len(shown)} more"
+    first = "" if shown[0][1] is None else f" (first in document {shown[0][1]!r:.80})"
+    return f"{'field' if len(fields) == 1 else 'fields'} {text}{first}"

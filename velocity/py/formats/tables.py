@@ -1,0 +1,17 @@
+"""The error for a --table that the file does not contain."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from velocity._core.suggestions import did_you_mean
+from velocity.py.formats.errors import InputError
+
+
+def not_found(kind: str, name: str, available: Sequence[object]) -> InputError:
+    """Return the error for a missing sheet, table or list, with the nearest name or all names."""
+    if not available:
+        return InputError(f"{kind} {name!r} not found: there are no {kind}s to import")
+    suggestion = did_you_mean(name, map(str, available))
+    listing = f". Available {kind}s: {', '.join(map(repr, available))}"
+    return InputError(f"{kind} {name!r} not found{suggestion or listing}")

@@ -1,0 +1,1 @@
+"""The cells, headers and totals of tables, which several formats share."""
