@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from velocity.py.aio.wrappers import AsyncWrapper, waits
+from velocity.py.aio.wrappers import AsyncWrapper, never_inline
 from velocity.py.api.cluster import Cluster
 from velocity.py.config.cluster import Member
 
@@ -15,23 +15,23 @@ class AsyncCluster(AsyncWrapper[Cluster]):
 
     __slots__ = ()
 
-    members = waits(Cluster.members)
+    members = never_inline(Cluster.members)
     """Return all nodes. See `Cluster.members`."""
-    leader = waits(Cluster.leader)
+    leader = never_inline(Cluster.leader)
     """Return the id of the leader, or None. See `Cluster.leader`."""
-    lags = waits(Cluster.lags)
+    lags = never_inline(Cluster.lags)
     """Return each node's replication lag in seconds. See `Cluster.lags`."""
-    add_node = waits(Cluster.add_node)
+    add_node = never_inline(Cluster.add_node)
     """Add a node to the cluster. See `Cluster.add_node`."""
-    remove_node = waits(Cluster.remove_node)
+    remove_node = never_inline(Cluster.remove_node)
     """Remove a node permanently. See `Cluster.remove_node`."""
-    leave = waits(Cluster.leave)
+    leave = never_inline(Cluster.leave)
     """Remove the queried node from the cluster. See `Cluster.leave`."""
-    transfer_leadership = waits(Cluster.transfer_leadership)
+    transfer_leadership = never_inline(Cluster.transfer_leadership)
     """Make another voter the leader. See `Cluster.transfer_leadership`."""
-    check = waits(Cluster.check)
+    check = never_inline(Cluster.check)
     """Compare the replicas of all members. See `Cluster.check`."""
-    resync = waits(Cluster.resync)
+    resync = never_inline(Cluster.resync)
     """Rebuild a node from a snapshot of the leader. See `Cluster.resync`."""
 
     async def on_change(self, callback: Callable[[Member], object]) -> None:

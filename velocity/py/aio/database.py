@@ -15,15 +15,16 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mappi
 from contextlib import suppress
 from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
 
+from velocity._core.document import Document
 from velocity._core.engine import close_block
 from velocity._core.errors import ConflictError, VelocityError
 from velocity.py.aio.cluster import AsyncCluster
+from velocity.py.aio.inline import InlineRunner
 from velocity.py.aio.loop_pool import LoopPools
-from velocity.py.aio.overloads import Get, GetByName, GetInTransaction, Pop, PopByName
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
-from velocity.py.aio.runners import collection_runner, database_runner
+from velocity.py.aio.remote import RemoteCollectionRunner, RemoteRunner
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
     AsyncWrapper,
@@ -31,17 +32,17 @@ from velocity.py.aio.wrappers import (
     claims,
     cursors,
     exit_inline,
+    inline_if_small,
     lists,
+    never_inline,
     reads,
     scans,
     streamed,
-    tries,
-    waits,
     watches,
     writes,
 )
 from velocity.py.api.backend import Capabilities
-from velocity.py.api.collection import Collection
+from velocity.py.api.collection import Collection, Level
 from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url as sync_from_url
@@ -53,15 +54,62 @@ from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify
+from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import Config
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
+from velocity.py.rpc.backend import DocumentCalls, RpcCollection
+from velocity.py.rpc.fast_arguments import BY_ONE_ID, WRITES, fast_arguments
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 
 P = ParamSpec("P")
 T = TypeVar("T")
+D = TypeVar("D")
+
+
+# The types of wrapped methods with overloads, of which a ParamSpec captures only the first.
+class Get(Protocol):
+    @overload
+    async def __call__(
+        self, id: str, default: None = None, *, consistency: Level = None
+    ) -> Document | None: ...
+    @overload
+    async def __call__(self, id: str, default: D, *, consistency: Level = None) -> Document | D: ...
+
+
+class GetByName(Protocol):
+    @overload
+    async def __call__(
+        self, collection: str, id: str, default: None = None, *, consistency: Level = None
+    ) -> Document | None: ...
+    @overload
+    async def __call__(
+        self, collection: str, id: str, default: D, *, consistency: Level = None
+    ) -> Document | D: ...
+
+
+class GetInTransaction(Protocol):
+    @overload
+    async def __call__(self, collection: str, id: str, default: None = None) -> Document | None: ...
+    @overload
+    async def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
+
+
+class Pop(Protocol):
+    @overload
+    async def __call__(self, id: str) -> Document: ...
+    @overload
+    async def __call__(self, id: str, default: D) -> Document | D: ...
+
+
+class PopByName(Protocol):
+    @overload
+    async def __call__(self, collection: str, id: str) -> Document: ...
+    @overload
+    async def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
 
 
 class AsyncCollection(AsyncWrapper[Collection]):
@@ -107,19 +155,19 @@ class AsyncCollection(AsyncWrapper[Collection]):
 
     get = cast(Get, reads(Collection.get))
     """Return a document by its id. See `Collection.get`."""
-    get_many = tries(Collection.get_many)
+    get_many = inline_if_small(Collection.get_many)
     """Return several documents by their ids. See `Collection.get_many`."""
     insert = writes(Collection.insert)
     """Insert a new document. See `Collection.insert`."""
-    insert_many = tries(Collection.insert_many)
+    insert_many = inline_if_small(Collection.insert_many)
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = writes(Collection.add)
     """Insert a document under a generated id. See `Collection.add`."""
-    add_many = tries(Collection.add_many)
+    add_many = inline_if_small(Collection.add_many)
     """Insert several documents under generated ids. See `Collection.add_many`."""
     put = writes(Collection.put)
     """Insert or replace a document. See `Collection.put`."""
-    put_many = tries(Collection.put_many)
+    put_many = inline_if_small(Collection.put_many)
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = writes(Collection.update)
     """Change fields of a document. See `Collection.update`."""
@@ -127,33 +175,33 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = writes(Collection.delete)
     """Delete a document. See `Collection.delete`."""
-    delete_many = tries(Collection.delete_many)
+    delete_many = inline_if_small(Collection.delete_many)
     """Delete several documents atomically. See `Collection.delete_many`."""
     compare_and_swap = writes(Collection.compare_and_swap)
     """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(Collection.scan)
     """Iterate over documents in id order with `async for`. See `Collection.scan`."""
-    count = tries(Collection.count)
+    count = inline_if_small(Collection.count)
     """Count the documents that match a filter. See `Collection.count`."""
-    find = tries(Collection.find)
+    find = inline_if_small(Collection.find)
     """Return the documents that match a filter. See `Collection.find`."""
-    find_one = tries(Collection.find_one)
+    find_one = inline_if_small(Collection.find_one)
     """Return the first matching document, or None. See `Collection.find_one`."""
     find_one_and_update = claims(Collection.find_one_and_update)
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
     find_one_and_delete = claims(Collection.find_one_and_delete)
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
-    distinct = waits(Collection.distinct)
+    distinct = never_inline(Collection.distinct)
     """Return the distinct values of a field. See `Collection.distinct`."""
-    explain = waits(Collection.explain)
+    explain = never_inline(Collection.explain)
     """Run a query and report its plan. See `Collection.explain`."""
-    update_where = waits(Collection.update_where)
+    update_where = never_inline(Collection.update_where)
     """Atomically update all matching documents. See `Collection.update_where`."""
-    delete_where = waits(Collection.delete_where)
+    delete_where = never_inline(Collection.delete_where)
     """Atomically delete all matching documents. See `Collection.delete_where`."""
-    evolve = waits(Collection.evolve)
+    evolve = never_inline(Collection.evolve)
     """Change the collection's schema. See `Collection.evolve`."""
-    aggregate = waits(Collection.aggregate)
+    aggregate = never_inline(Collection.aggregate)
     """Run an aggregation pipeline. See `Collection.aggregate`."""
     cursor = cursors(Collection.cursor)
     """Iterate over the matches of a filter with `async for`. See `Collection.cursor`."""
@@ -167,32 +215,32 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Return a list of the `(id, document)` pairs. See `Collection.items`."""
     pop = cast(Pop, writes(Collection.pop))
     """Atomically delete a document and return it. See `Collection.pop`."""
-    popitem = waits(Collection.popitem)
+    popitem = never_inline(Collection.popitem)
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
     setdefault = writes(Collection.setdefault)
     """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
-    clear = waits(Collection.clear)
+    clear = never_inline(Collection.clear)
     """Delete all documents of the collection. See `Collection.clear`."""
     watch = watches(Collection.watch)
     """Open a change stream as an `AsyncWatch`. See `Collection.watch`."""
-    create_index = waits(Collection.create_index)
+    create_index = never_inline(Collection.create_index)
     """Build an index on one or more fields. See `Collection.create_index`."""
-    drop_index = waits(Collection.drop_index)
+    drop_index = never_inline(Collection.drop_index)
     """Drop an index. See `Collection.drop_index`."""
 
     async def indexes(self) -> list[IndexInfo]:
         """Return the collection's indexes, in the order in which they were created."""
         return await self._runner.wait(lambda: self._sync.indexes)
 
-    search = waits(Collection.search)
+    search = never_inline(Collection.search)
     """Run a full-text search. See `Collection.search`."""
-    column = waits(Collection.column)
+    column = never_inline(Collection.column)
     """Return one field as a NumPy array. See `Collection.column`."""
-    to_arrow = waits(Collection.to_arrow)
+    to_arrow = never_inline(Collection.to_arrow)
     """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
-    to_pandas = waits(Collection.to_pandas)
+    to_pandas = never_inline(Collection.to_pandas)
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
-    put_arrow = waits(Collection.put_arrow)
+    put_arrow = never_inline(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 
 
@@ -226,7 +274,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     """Discard all writes. See `Transaction.rollback`."""
     get = cast(GetInTransaction, reads(Transaction.get))
     """Return a document by its id. See `Transaction.get`."""
-    get_many = waits(Transaction.get_many)
+    get_many = never_inline(Transaction.get_many)
     """Return several documents by their ids. See `Transaction.get_many`."""
     contains = reads(Transaction.contains)
     """Return True if a document exists. See `Transaction.contains`."""
@@ -246,11 +294,11 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     """Write a document if it is as expected. See `Transaction.compare_and_swap`."""
     scan = scans(Transaction.scan)
     """Iterate over documents in id order with `async for`. See `Transaction.scan`."""
-    find = waits(Transaction.find)
+    find = never_inline(Transaction.find)
     """Return the documents that match a filter. See `Transaction.find`."""
-    find_one = waits(Transaction.find_one)
+    find_one = never_inline(Transaction.find_one)
     """Return the first matching document, or None. See `Transaction.find_one`."""
-    count = waits(Transaction.count)
+    count = never_inline(Transaction.count)
     """Count the documents that match a filter. See `Transaction.count`."""
 
     async def enqueue(
@@ -276,6 +324,45 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
         await self._runner.wait(self._sync.done, target, result)
 
 
+class ReplicatedRunner(Runner):
+    """The runner of a node's replicated collection. Writes by id need no thread, so that any number
+    of tasks can have one in flight and share entries of the Raft log.
+    """
+
+    def __init__(self, runner: Runner, documents: DocumentCalls) -> None:
+        super().__init__(runner)
+        self._documents = documents
+
+    def send(
+        self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Awaitable[Any] | None:
+        fast = fast_arguments(name, args, kwargs) if name in WRITES and name in BY_ONE_ID else None
+        return None if fast is None else self._documents.ask_in_task(self, name, *fast)
+
+
+def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
+    """Return the runner for a database, given the one that has opened it."""
+    if isinstance(db._backend, RemoteBackend) and db._tracer is None:
+        runner = RemoteRunner(runner, loops, db._backend, db)
+    if db._backend.default is None:  # else an attempt on the loop could consume an iterator
+        runner.reads_may_wait = db.capabilities.reads_may_wait
+        # An attempt that is declined would leave a second span.
+        runner.writes_may_wait = db.capabilities.writes_may_wait or db._tracer is not None
+    return runner
+
+
+def _collection_runner(collection: Collection, runner: Runner, loops: LoopPools) -> Runner:
+    """Return the runner for a collection, given that of its database."""
+    if isinstance(collection, RemoteCollection):
+        return RemoteCollectionRunner(runner, loops, collection)
+    if isinstance(collection, RpcCollection):
+        return ReplicatedRunner(runner, collection._documents)
+    # A follower of an owner in this process first applies that owner's writes, which may wait.
+    if isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
+        return InlineRunner(runner, collection)
+    return runner
+
+
 def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     """Return a collection that knows its level, which a client would fetch on first use."""
     collection = find(*args, **kwargs)
@@ -295,7 +382,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
 
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
         self._loops = LoopPools()
-        super().__init__(db, database_runner(db, runner, self._loops))
+        super().__init__(db, _database_runner(db, runner, self._loops))
         self._collections: dict[str, AsyncCollection] = {}
         db._backend.prepare_for_tasks()
 
@@ -356,7 +443,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     def _handle(self, collection: Collection) -> AsyncCollection:
         known = self._collections.get(collection.name)
         if known is None or known._sync is not collection:
-            runner = collection_runner(collection, self._runner, self._loops)
+            runner = _collection_runner(collection, self._runner, self._loops)
             known = AsyncCollection(collection, runner)
             self._collections[collection.name] = known
         return known
@@ -502,54 +589,54 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Return a lock for an `async with` block, without `await`. See `VelocityDB.lock`."""
         return AsyncLock(self._sync.lock(name, lease=lease), self._runner)
 
-    list_queues = waits(VelocityDB.list_queues)
+    list_queues = never_inline(VelocityDB.list_queues)
     """Return the names of all queues. See `VelocityDB.list_queues`."""
     memoize = _memoize
     """Decorator that caches a function's results. It accepts `ttl`, `collection` and `key`."""
-    rename_collection = waits(VelocityDB.rename_collection)
+    rename_collection = never_inline(VelocityDB.rename_collection)
     """Rename a collection. See `VelocityDB.rename_collection`."""
-    drop_collection = waits(VelocityDB.drop_collection)
+    drop_collection = never_inline(VelocityDB.drop_collection)
     """Drop a collection. See `VelocityDB.drop_collection`."""
-    list_collections = waits(VelocityDB.list_collections)
+    list_collections = never_inline(VelocityDB.list_collections)
     """Return the names of all collections. See `VelocityDB.list_collections`."""
-    batch = waits(VelocityDB.batch)
+    batch = never_inline(VelocityDB.batch)
     """Apply several writes atomically. See `VelocityDB.batch`."""
-    transact = waits(VelocityDB.transact)
+    transact = never_inline(VelocityDB.transact)
     """Apply operations conditionally and atomically. See `VelocityDB.transact`."""
-    flush = waits(VelocityDB.flush)
+    flush = never_inline(VelocityDB.flush)
     """Wait until all earlier writes are on disk. See `VelocityDB.flush`."""
-    compact = waits(VelocityDB.compact)
+    compact = never_inline(VelocityDB.compact)
     """Reclaim the disk space of obsolete records. See `VelocityDB.compact`."""
-    backup = waits(VelocityDB.backup)
+    backup = never_inline(VelocityDB.backup)
     """Write a consistent snapshot to a file. See `VelocityDB.backup`."""
-    refresh = waits(VelocityDB.refresh)
+    refresh = never_inline(VelocityDB.refresh)
     """Wait until a read-only database is up to date. See `VelocityDB.refresh`."""
-    stats = waits(VelocityDB.stats)
+    stats = never_inline(VelocityDB.stats)
     """Return the database's statistics. See `VelocityDB.stats`."""
-    health = waits(VelocityDB.health)
+    health = never_inline(VelocityDB.health)
     """Run the health checks. See `VelocityDB.health`."""
-    calls = waits(VelocityDB.calls)
+    calls = never_inline(VelocityDB.calls)
     """Return call counts and latency histograms. See `VelocityDB.calls`."""
-    slow_queries = waits(VelocityDB.slow_queries)
+    slow_queries = never_inline(VelocityDB.slow_queries)
     """Return the most recent slow queries. See `VelocityDB.slow_queries`."""
     metrics = reads(VelocityDB.metrics)
     """Return a collector of Prometheus metrics. See `VelocityDB.metrics`."""
 
     get = cast(GetByName, by_name(reads(cast(Any, VelocityDB.get))))
     """Return a document by its id. See `Collection.get`."""
-    get_many = by_name(waits(VelocityDB.get_many))
+    get_many = by_name(never_inline(VelocityDB.get_many))
     """Return several documents by their ids. See `Collection.get_many`."""
     insert = by_name(writes(VelocityDB.insert))
     """Insert a new document. See `Collection.insert`."""
-    insert_many = by_name(waits(VelocityDB.insert_many))
+    insert_many = by_name(never_inline(VelocityDB.insert_many))
     """Insert several documents atomically. See `Collection.insert_many`."""
     add = by_name(writes(VelocityDB.add))
     """Insert a document under a generated id. See `Collection.add`."""
-    add_many = by_name(waits(VelocityDB.add_many))
+    add_many = by_name(never_inline(VelocityDB.add_many))
     """Insert several documents under generated ids. See `Collection.add_many`."""
     put = by_name(writes(VelocityDB.put))
     """Insert or replace a document. See `Collection.put`."""
-    put_many = by_name(waits(VelocityDB.put_many))
+    put_many = by_name(never_inline(VelocityDB.put_many))
     """Insert or replace several documents atomically. See `Collection.put_many`."""
     update = by_name(writes(VelocityDB.update))
     """Change fields of a document. See `Collection.update`."""
@@ -557,35 +644,35 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Replace all fields of an existing document. See `Collection.replace`."""
     delete = by_name(writes(VelocityDB.delete))
     """Delete a document. See `Collection.delete`."""
-    delete_many = by_name(waits(VelocityDB.delete_many))
+    delete_many = by_name(never_inline(VelocityDB.delete_many))
     """Delete several documents atomically. See `Collection.delete_many`."""
     compare_and_swap = by_name(writes(VelocityDB.compare_and_swap))
     """Write a document if it is as expected. See `Collection.compare_and_swap`."""
     scan = scans(VelocityDB.scan)
     """Iterate over documents in id order with `async for`. See `Collection.scan`."""
-    count = by_name(waits(VelocityDB.count))
+    count = by_name(never_inline(VelocityDB.count))
     """Count the documents that match a filter. See `Collection.count`."""
-    find = by_name(waits(VelocityDB.find))
+    find = by_name(never_inline(VelocityDB.find))
     """Return the documents that match a filter. See `Collection.find`."""
-    find_one = by_name(waits(VelocityDB.find_one))
+    find_one = by_name(never_inline(VelocityDB.find_one))
     """Return the first matching document, or None. See `Collection.find_one`."""
     find_one_and_update = by_name(claims(VelocityDB.find_one_and_update))
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
     find_one_and_delete = by_name(claims(VelocityDB.find_one_and_delete))
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
-    distinct = by_name(waits(VelocityDB.distinct))
+    distinct = by_name(never_inline(VelocityDB.distinct))
     """Return the distinct values of a field. See `Collection.distinct`."""
-    explain = by_name(waits(VelocityDB.explain))
+    explain = by_name(never_inline(VelocityDB.explain))
     """Run a query and report its plan. See `Collection.explain`."""
-    update_where = by_name(waits(VelocityDB.update_where))
+    update_where = by_name(never_inline(VelocityDB.update_where))
     """Atomically update all matching documents. See `Collection.update_where`."""
-    delete_where = by_name(waits(VelocityDB.delete_where))
+    delete_where = by_name(never_inline(VelocityDB.delete_where))
     """Atomically delete all matching documents. See `Collection.delete_where`."""
-    query = waits(VelocityDB.query)
+    query = never_inline(VelocityDB.query)
     """Run a query given as a `Query` object. See `VelocityDB.query`."""
-    evolve = waits(VelocityDB.evolve)
+    evolve = never_inline(VelocityDB.evolve)
     """Change the collection's schema. See `Collection.evolve`."""
-    aggregate = by_name(waits(VelocityDB.aggregate))
+    aggregate = by_name(never_inline(VelocityDB.aggregate))
     """Run an aggregation pipeline. See `Collection.aggregate`."""
     cursor = cursors(VelocityDB.cursor)
     """Iterate over the matches of a filter with `async for`. See `Collection.cursor`."""
@@ -599,29 +686,29 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return a list of the `(id, document)` pairs. See `Collection.items`."""
     pop = cast(PopByName, by_name(writes(cast(Any, VelocityDB.pop))))
     """Atomically delete a document and return it. See `Collection.pop`."""
-    popitem = by_name(waits(VelocityDB.popitem))
+    popitem = by_name(never_inline(VelocityDB.popitem))
     """Atomically delete and return an arbitrary document. See `Collection.popitem`."""
     setdefault = by_name(writes(VelocityDB.setdefault))
     """Return a document, inserting it if it is missing. See `Collection.setdefault`."""
-    clear = by_name(waits(VelocityDB.clear))
+    clear = by_name(never_inline(VelocityDB.clear))
     """Delete all documents of the collection. See `Collection.clear`."""
     watch = watches(VelocityDB.watch)
     """Open a change stream as an `AsyncWatch`. See `Collection.watch`."""
-    create_index = waits(VelocityDB.create_index)
+    create_index = never_inline(VelocityDB.create_index)
     """Build an index on one or more fields. See `Collection.create_index`."""
-    drop_index = waits(VelocityDB.drop_index)
+    drop_index = never_inline(VelocityDB.drop_index)
     """Drop an index. See `Collection.drop_index`."""
-    indexes = waits(VelocityDB.indexes)
+    indexes = never_inline(VelocityDB.indexes)
     """Return the indexes of a collection. See `VelocityDB.indexes`."""
-    search = by_name(waits(VelocityDB.search))
+    search = by_name(never_inline(VelocityDB.search))
     """Run a full-text search. See `Collection.search`."""
-    column = waits(VelocityDB.column)
+    column = never_inline(VelocityDB.column)
     """Return one field as a NumPy array. See `Collection.column`."""
-    to_arrow = waits(VelocityDB.to_arrow)
+    to_arrow = never_inline(VelocityDB.to_arrow)
     """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
-    to_pandas = waits(VelocityDB.to_pandas)
+    to_pandas = never_inline(VelocityDB.to_pandas)
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
-    put_arrow = waits(VelocityDB.put_arrow)
+    put_arrow = never_inline(VelocityDB.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.limits import Limits
 from velocity.py.aio.claims import revocable_claim
-from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, waits, writes
+from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
 from velocity.py.api.queue.arguments import Seconds, Topics, checked_topics, deadline, integer
 from velocity.py.api.queue.job import Job, JobInfo
 from velocity.py.api.queue.lock import Lock
@@ -210,21 +210,21 @@ class AsyncQueue(AsyncWrapper[Queue]):
 
     put = writes(Queue.put)
     """Add a job. See `Queue.put`."""
-    put_many = waits(Queue.put_many)
+    put_many = never_inline(Queue.put_many)
     """Add several jobs atomically. See `Queue.put_many`."""
-    listener = waits(Queue.listener)
+    listener = never_inline(Queue.listener)
     """Return a file descriptor for an event loop. See `Queue.listener`."""
-    get = waits(Queue.get)
+    get = never_inline(Queue.get)
     """Return the state of a job. See `Queue.get`."""
-    counts = waits(Queue.counts)
+    counts = never_inline(Queue.counts)
     """Return the number of jobs in each state. See `Queue.counts`."""
-    oldest_age = waits(Queue.oldest_age)
+    oldest_age = never_inline(Queue.oldest_age)
     """Return the age of the oldest ready job. See `Queue.oldest_age`."""
-    cancel = waits(Queue.cancel)
+    cancel = never_inline(Queue.cancel)
     """Remove a delayed, ready or dead job. See `Queue.cancel`."""
-    revive = waits(Queue.revive)
+    revive = never_inline(Queue.revive)
     """Make a dead job ready. See `Queue.revive`."""
-    purge = waits(Queue.purge)
+    purge = never_inline(Queue.purge)
     """Remove the delayed and the ready jobs. See `Queue.purge`."""
 
 
@@ -276,5 +276,5 @@ class AsyncLock(AsyncWrapper[Lock]):
     """Release the lock. See `Lock.release`."""
     extend = writes(Lock.extend)
     """Begin a new lease from now. See `Lock.extend`."""
-    locked = waits(Lock.locked)
+    locked = never_inline(Lock.locked)
     """Return whether any holder has the lock. See `Lock.locked`."""

@@ -25,9 +25,9 @@ from velocity.py.aio.wrappers import (
     AsyncWrapper,
     copy_metadata,
     cursors,
+    never_inline,
     scans,
     streamed,
-    waits,
 )
 from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.typed.collection import TypedCollection
@@ -306,9 +306,9 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         _, _, arguments, _ = self._planner.watch(filter, since)
         return AsyncTypedWatch(self.untyped.watch(*arguments), self._sync._convert)
 
-    evolve = waits(TypedCollection[T].evolve)
+    evolve = never_inline(TypedCollection[T].evolve)
     """Change the collection's schema. See `TypedCollection.evolve`."""
-    create_index = waits(TypedCollection[T].create_index)
+    create_index = never_inline(TypedCollection[T].create_index)
     """Build an index on one or more fields. See `TypedCollection.create_index`."""
     drop_index = _forwards(TypedCollection[T].drop_index)
     """Drop an index. See `TypedCollection.drop_index`."""

@@ -1,9 +1,9 @@
 """Wraps synchronous methods as coroutines, and decides where each call runs.
 
-`reads`, `writes`, `tries` and `claims` first run on the runner's inline handle, if it has one
+`reads`, `writes` and `inline_if_small` first run on the runner's inline handle, if it has one
 (inline.py). Without one, `reads` and `writes` are tried directly if the backend declares that they
-need no I/O. `waits` have no such attempt, because they sync or are unbounded. Every other call is
-sent from the event loop if the runner can do that, and otherwise runs in a thread.
+need no I/O. `never_inline` is for calls that sync or are unbounded. Every other call is sent from
+the event loop if the runner can do that, and otherwise runs in a thread.
 
 A task yields to the loop only before an inline call, so a cancellation never follows its effect.
 """
@@ -164,7 +164,7 @@ def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return call
 
 
-def tries(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def inline_if_small(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     call: Async[S, P, T] = _inline_first(method, None, _run)
     return call
 
@@ -174,7 +174,7 @@ def claims(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return call
 
 
-def waits(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     @forwarder
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if method.__name__ in _CHECKED:
