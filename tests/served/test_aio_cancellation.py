@@ -42,6 +42,27 @@ async def interrupted(work, interrupt):
     return task
 
 
+@pytest.mark.parametrize("by_name", [False, True])
+@pytest.mark.parametrize("call", [("pop", "j0"), ("popitem",)], ids=lambda call: call[0])
+def test_a_cancelled_pop_returns_the_document_that_it_has_removed(opened, call, by_name):
+    name, *args = call
+    taken = []
+
+    async def work(db, jobs):
+        pop = getattr(db, name)("jobs", *args) if by_name else getattr(jobs, name)(*args)
+        taken.append(await pop)
+        await asyncio.Event().wait()
+
+    async def main():
+        async with opened() as db:
+            jobs = await db.collection("jobs")
+            worker = await interrupted(work(db, jobs), lambda worker: worker.cancel())
+            assert worker.cancelled()
+            assert (len(taken), await jobs.count()) == (1, JOBS - 1)
+
+    run_async(main())
+
+
 @pytest.mark.parametrize("cancelled", ["the worker", "all new tasks"])
 def test_a_worker_that_only_awaits_claims_stops_with_the_job_that_it_has(opened, cancelled):
     claimed = []

@@ -8,6 +8,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, TypeVar
 
+from velocity.py.runtime.threads import no_op
+
 T = TypeVar("T")
 
 
@@ -19,7 +21,7 @@ class _UncancellableTask(asyncio.Task[T]):
 
 
 async def _run_to_end(
-    call: Callable[[], Awaitable[T]], stop: Callable[[], object] = int
+    call: Callable[[], Awaitable[T]], stop: Callable[[], object] = no_op
 ) -> tuple[asyncio.Task[T], asyncio.CancelledError | None]:
     """Return the finished task of a call, and the caller's cancellation during it, if any."""
 
@@ -38,7 +40,7 @@ async def _run_to_end(
 
 async def revocable_claim(
     claim: Callable[[], Awaitable[T]],
-    stop: Callable[[], object] = int,
+    stop: Callable[[], object] = no_op,
     undo: Callable[[T], Awaitable[object]] | None = None,
 ) -> T:
     """Run a claim to its end. A cancellation calls `stop`, and takes effect once `undo` has
@@ -54,7 +56,7 @@ async def revocable_claim(
 
 
 async def uninterrupted_claim(
-    claim: Callable[[], Awaitable[T]], stop: Callable[[], object] = int
+    claim: Callable[[], Awaitable[T]], stop: Callable[[], object] = no_op
 ) -> T:
     """Run a claim to its end. If it returns a document, a cancellation takes effect at the task's
     next suspension instead. A cancellation calls `stop`, which may end the claim early.

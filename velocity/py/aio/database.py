@@ -29,7 +29,6 @@ from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
     AsyncWrapper,
     by_name,
-    claims,
     cursors,
     exit_inline,
     inline_if_small,
@@ -187,9 +186,9 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Return the documents that match a filter. See `Collection.find`."""
     find_one = inline_if_small(Collection.find_one)
     """Return the first matching document, or None. See `Collection.find_one`."""
-    find_one_and_update = claims(Collection.find_one_and_update)
+    find_one_and_update = inline_if_small(Collection.find_one_and_update)
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
-    find_one_and_delete = claims(Collection.find_one_and_delete)
+    find_one_and_delete = inline_if_small(Collection.find_one_and_delete)
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = never_inline(Collection.distinct)
     """Return the distinct values of a field. See `Collection.distinct`."""
@@ -656,9 +655,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return the documents that match a filter. See `Collection.find`."""
     find_one = by_name(never_inline(VelocityDB.find_one))
     """Return the first matching document, or None. See `Collection.find_one`."""
-    find_one_and_update = by_name(claims(VelocityDB.find_one_and_update))
+    find_one_and_update = by_name(never_inline(VelocityDB.find_one_and_update))
     """Atomically update and return the first match. See `Collection.find_one_and_update`."""
-    find_one_and_delete = by_name(claims(VelocityDB.find_one_and_delete))
+    find_one_and_delete = by_name(never_inline(VelocityDB.find_one_and_delete))
     """Atomically delete and return the first match. See `Collection.find_one_and_delete`."""
     distinct = by_name(never_inline(VelocityDB.distinct))
     """Return the distinct values of a field. See `Collection.distinct`."""

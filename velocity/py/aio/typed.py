@@ -21,6 +21,7 @@ from velocity.py.aio.arguments import ITEMS_MAX, are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.watch import AsyncWatch
 from velocity.py.aio.wrappers import (
+    CLAIMS,
     Async,
     AsyncWrapper,
     copy_metadata,
@@ -34,6 +35,7 @@ from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
 from velocity.py.api.typed.results import TypedChangeEvent
 from velocity.py.api.usage import check_arguments
+from velocity.py.runtime.threads import no_op
 
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection, AsyncTransaction
@@ -57,24 +59,12 @@ def _plan(name: str, convert: Any, /, *args: Any, **options: Any) -> tuple[Any, 
 
 
 def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
-    """Wrap a method that makes one untyped call."""
+    """Wrap a method that makes one untyped call, or a claim."""
     name = method.__name__
 
     @forwarder
     async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
-        return await self._forward(name, *args, **kwargs)
-
-    copy_metadata(call, method)
-    return call
-
-
-def _claims(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
-    """Wrap a write that returns a document."""
-    name = method.__name__
-
-    @forwarder
-    async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
-        return await self._claim(name, *args, **kwargs)
+        return await (self._claim if name in CLAIMS else self._forward)(name, *args, **kwargs)
 
     copy_metadata(call, method)
     return call
@@ -225,7 +215,7 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
 
     @forwarder
     async def _claim(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
-        """Like the wrapper `claims`: a cancelled task still gets the document that it has taken."""
+        """A cancelled task still gets the document that it has taken."""
         runner, collection = self._runner, self._sync.untyped
         is_local = runner.inline is not None and not collection._intercepts
         may_run_inline = is_local and name != "popitem" and not runner.barriers
@@ -243,7 +233,7 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         limits = Limits(kwargs.pop("timeout", None))
         claim = partial(runner.wait, limits.run, getattr(self._sync, name), *args, **kwargs)
         # An interrupted call to a server would have an unknown outcome.
-        return await uninterrupted_claim(claim, limits.cancel if is_local else int)
+        return await uninterrupted_claim(claim, limits.cancel if is_local else no_op)
 
     def in_transaction(self, transaction: AsyncTransaction) -> AsyncTypedTransaction[T]:
         """Return a handle for a transaction. See `TypedCollection.in_transaction`."""
@@ -320,7 +310,7 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
     """Insert or replace several documents atomically. See `TypedCollection.put_many`."""
     delete_many = _forwards(TypedCollection[T].delete_many)
     """Delete several documents atomically. See `TypedCollection.delete_many`."""
-    popitem = _claims(TypedCollection[T].popitem)
+    popitem = _forwards(TypedCollection[T].popitem)
     """Atomically delete and return an arbitrary document. See `TypedCollection.popitem`."""
     setdefault = _forwards(TypedCollection[T].setdefault)
     """Return an instance, inserting it if it is missing. See `TypedCollection.setdefault`."""
@@ -338,9 +328,9 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
     """Run a query and report its plan. See `TypedCollection.explain`."""
     search = _forwards(TypedCollection[T].search)
     """Run a full-text search. See `TypedCollection.search`."""
-    find_one_and_update = _claims(TypedCollection[T].find_one_and_update)
+    find_one_and_update = _forwards(TypedCollection[T].find_one_and_update)
     """Atomically update and return the first match. See `TypedCollection.find_one_and_update`."""
-    find_one_and_delete = _claims(TypedCollection[T].find_one_and_delete)
+    find_one_and_delete = _forwards(TypedCollection[T].find_one_and_delete)
     """Atomically delete and return the first match. See `TypedCollection.find_one_and_delete`."""
     update_where = _forwards(TypedCollection[T].update_where)
     """Atomically update all matching documents. See `TypedCollection.update_where`."""

@@ -27,7 +27,7 @@ from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
 from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
-from velocity.py.api.methods import METHODS
+from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.usage import CHECKS, check_arguments
 from velocity.py.api.watch import Watch
@@ -41,6 +41,7 @@ S = TypeVar("S", covariant=True)
 SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 _DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
+CLAIMS = method_names(claims=True)
 _CHECKED = _DOCUMENT_WRITES | CHECKS.keys()
 
 Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
@@ -103,16 +104,17 @@ def _run_claim(
     process: a server would need a disconnect, after which the outcome is unknown.
     """
     runner, sync = wrapper._runner, wrapper._sync
-    if runner.inline is None or sync._intercepts:
+    if runner.inline is None or sync._intercepts or not METHODS[name].bounded:
         return uninterrupted_claim(lambda: _run(wrapper, name, args, kwargs))
     limits = Limits(kwargs.pop("timeout", None))
     claim = partial(runner.wait, limits.run, getattr(sync, name), *args, **kwargs)
     return uninterrupted_claim(claim, limits.cancel)
 
 
-def _inline_first(method: Any, may_wait: str | None, run: Callable[..., Awaitable[Any]]) -> Any:
+def _inline_first(method: Any, may_wait: str | None) -> Any:
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
+    run = _run_claim if name in CLAIMS else _run
 
     @forwarder
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -155,31 +157,29 @@ def exit_inline(wrapper: AsyncWrapper[Any], *error: Any) -> bool:
 
 
 def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, "reads_may_wait", _run)
+    call: Async[S, P, T] = _inline_first(method, "reads_may_wait")
     return call
 
 
 def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, "writes_may_wait", _run)
+    call: Async[S, P, T] = _inline_first(method, "writes_may_wait")
     return call
 
 
 def inline_if_small(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, None, _run)
-    return call
-
-
-def claims(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, None, _run_claim)
+    call: Async[S, P, T] = _inline_first(method, None)
     return call
 
 
 def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    name = method.__name__
+    run = _run_claim if name in CLAIMS else _run
+
     @forwarder
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if method.__name__ in _CHECKED:
-            _check_usage(self._sync, method.__name__, args, kwargs)
-        result: T = await _run(self, method.__name__, args, kwargs)
+        if name in _CHECKED:
+            _check_usage(self._sync, name, args, kwargs)
+        result: T = await run(self, name, args, kwargs)
         return result
 
     copy_metadata(call, method)

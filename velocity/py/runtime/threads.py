@@ -106,3 +106,7 @@ def released_on_fork(lock: L) -> L:
 
 def _reinitialize(lock: Any) -> None:
     lock._at_fork_reinit()
+
+
+def no_op() -> None:
+    """The default of a callback."""
