@@ -133,12 +133,8 @@ class _ResultCache:
     def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
         """Start computing a result, or return a future to wait for before looking it up again.
 
-        An id is the repr of the arguments if all are scalars, and otherwise the digest of their pickle,
-        which is never loaded. So 1, 1.0 and True differ, as do a list and a tuple. Ids are stored data:
-        the id of given arguments must be the same in every process and release.
-
-                If this returns None, the caller must compute the result and call end_computation. `ended`
-                is the value of self.ended before the lookup that missed.
+        If this returns None, the caller must compute the result and call end_computation. `ended`
+        is the value of self.ended before the lookup that missed.
         """
         with self.lock:
             computation = self.pending.get(id)
