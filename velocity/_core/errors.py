@@ -2,13 +2,80 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import Any, TypeVar
+
+E = TypeVar("E", bound="VelocityError")
+
+NOTHING_CHANGED = "Nothing was changed"
+_PARTS = ("code", "effect", "remedy", "suggestions", "position", "position_noun")
+
 
 class VelocityError(Exception):
-    """Base class of all VelocityDB errors."""
+    """Base class of all VelocityDB errors.
+
+    Attributes:
+        code: A stable name for the cause, such as `"collection_not_found"`.
+        problem: The message without the position, the suggestions and the remedy.
+        remedy: A sentence that describes what to do, or `None`.
+        suggestions: Valid names that resemble a misspelt one, as a tuple.
+        position: The index of the failed operation of a batch or item of a bulk write, or `None`.
+    """
+
+    code: str = "error"
+    problem: str = ""
+    effect: str | None = None  # a sentence that states whether the call has changed anything
+    remedy: str | None = None
+    suggestions: tuple[str, ...] = ()
+    position: int | None = None
+    position_noun: str = "operation"
+
+    def __init__(self, *args: Any, **attributes: Any) -> None:
+        super().__init__(*args)
+        if self.args:
+            self.problem = str(self.args[-1])  # an OSError has its errno first
+        if attributes:
+            self.amend(**attributes)
+
+    def amend(self: E, **attributes: Any) -> E:
+        """Set attributes, compose the message from them, and return the error."""
+        for name, value in attributes.items():
+            if not hasattr(self, name):
+                raise TypeError(f"{type(self).__name__} has no attribute {name!r}")
+            setattr(self, name, value)
+        text = f"{self.problem}. {self.effect}" if self.effect else self.problem
+        if self.position is not None:
+            text = f"{self.position_noun} {self.position}: {text}"
+        text += advice_text(self.suggestions, self.remedy)
+        # Pickle, copy and the clients of earlier releases rebuild the message from `args`.
+        self.args = (*self.args[:-1], text)
+        if isinstance(self, OSError) and self.strerror:
+            self.strerror = text
+        return self
+
+    @classmethod
+    def from_error(cls: type[E], error: Exception, prefix: str = "") -> E:
+        """Return an error of this class with the attributes of another, and `prefix` before it."""
+        if not isinstance(error, VelocityError):
+            return cls(f"{prefix}{error}")
+        parts = {name: getattr(error, name) for name in _PARTS}
+        if error.code == type(error).code:
+            del parts["code"]
+        return cls(prefix + error.problem, **parts)
+
+
+def advice_text(suggestions: Sequence[str], remedy: str | None = None) -> str:
+    """Return the end of a message, such as ". Did you mean 'x'? Otherwise, create it"."""
+    if not suggestions:
+        return f". {remedy}" if remedy else ""
+    question = f". Did you mean {' or '.join(map(repr, suggestions))}?"
+    return f"{question} Otherwise, {remedy[0].lower()}{remedy[1:]}" if remedy else question
 
 
 class NotFoundError(VelocityError, KeyError):
     """A database, collection, document or index does not exist. Also a `KeyError`."""
+
+    code = "not_found"
 
     def __str__(self) -> str:  # KeyError would print the repr of the message
         return Exception.__str__(self)
@@ -17,17 +84,25 @@ class NotFoundError(VelocityError, KeyError):
 class DuplicateKeyError(VelocityError):
     """A document with this id, or a collection with this name, already exists."""
 
+    code = "duplicate_key"
+
 
 class UniqueError(VelocityError):
     """A write or a new unique index would leave two documents with the same unique key."""
+
+    code = "unique_violation"
 
 
 class SchemaError(VelocityError, ValueError):
     """An id, value or document cannot be stored or violates the schema. Also a `ValueError`."""
 
+    code = "invalid_data"
+
 
 class QueryError(VelocityError, ValueError):
     """A filter, sort, update or pipeline is invalid. Also a `ValueError`."""
+
+    code = "invalid_query"
 
 
 class QueryTimeoutError(VelocityError):
@@ -36,17 +111,25 @@ class QueryTimeoutError(VelocityError):
     Nothing was changed.
     """
 
+    code = "query_timeout"
+
 
 class ConfigError(VelocityError, ValueError):
     """A setting is unknown or invalid. Also a `ValueError`."""
+
+    code = "invalid_config"
 
 
 class ConsistencyError(VelocityError):
     """An operation is not allowed at the requested or the collection's consistency level."""
 
+    code = "consistency_not_allowed"
+
 
 class ConflictError(VelocityError):
     """A concurrent write changed data that the operation had read. Retry the operation."""
+
+    code = "conflict"
 
 
 class HistoryLostError(VelocityError):
@@ -58,8 +141,10 @@ class HistoryLostError(VelocityError):
         floor: The lowest valid `since`, or `None` if it is unknown.
     """
 
-    def __init__(self, message: str, floor: int | None = None) -> None:
-        super().__init__(message)
+    code = "history_lost"
+
+    def __init__(self, message: str, floor: int | None = None, **attributes: Any) -> None:
+        super().__init__(message, **attributes)
         self.floor = floor
 
 
@@ -71,8 +156,10 @@ class UnavailableError(VelocityError):
             `"unknown"` if it may have been applied.
     """
 
-    def __init__(self, message: str, outcome: str = "unknown") -> None:
-        super().__init__(message)
+    code = "unavailable"
+
+    def __init__(self, message: str, outcome: str = "unknown", **attributes: Any) -> None:
+        super().__init__(message, **attributes)
         self.outcome = outcome
 
 
@@ -83,6 +170,8 @@ class StorageError(VelocityError, OSError):
     was not applied.
     """
 
+    code = "storage_failure"
+
 
 class CorruptionError(VelocityError):
     """Stored data is corrupt.
@@ -92,8 +181,12 @@ class CorruptionError(VelocityError):
         offset: The byte offset in that file, or `None` if it is unknown.
     """
 
-    def __init__(self, message: str, path: str | None = None, offset: int | None = None) -> None:
-        super().__init__(message)
+    code = "corruption"
+
+    def __init__(
+        self, message: str, path: str | None = None, offset: int | None = None, **attributes: Any
+    ) -> None:
+        super().__init__(message, **attributes)
         self.path = path
         self.offset = offset
 
@@ -104,6 +197,8 @@ class BackupError(VelocityError, ValueError):
     Also a `ValueError`.
     """
 
+    code = "invalid_backup"
+
 
 class MemoryLimitError(VelocityError, MemoryError):
     """An operation would exceed `max_memory`, or a server's `query_memory`.
@@ -111,13 +206,19 @@ class MemoryLimitError(VelocityError, MemoryError):
     Nothing was changed. Also a `MemoryError`.
     """
 
+    code = "memory_limit"
+
 
 class DatabaseClosedError(VelocityError):
     """The database, or one of its collections, was used after `close()`."""
 
+    code = "closed"
+
 
 class ReadOnlyError(VelocityError):
     """A write was attempted on a database opened with `read_only=True`."""
+
+    code = "read_only"
 
 
 class PermissionDeniedError(VelocityError):
@@ -125,6 +226,8 @@ class PermissionDeniedError(VelocityError):
 
     Nothing was changed.
     """
+
+    code = "permission_denied"
 
 
 class DatabaseLockedError(VelocityError):
@@ -136,10 +239,45 @@ class DatabaseLockedError(VelocityError):
         pid: The process id of the owner, or `None` if it is unknown.
     """
 
-    def __init__(self, message: str, pid: int | None = None) -> None:
-        super().__init__(message)
+    code = "locked"
+
+    def __init__(self, message: str, pid: int | None = None, **attributes: Any) -> None:
+        super().__init__(message, **attributes)
         self.pid = pid
 
 
 class UsageWarning(UserWarning):
     """A call is valid, but probably does not do what was intended. The message names another."""
+
+
+# The errors that several backends raise.
+
+
+def database_closed() -> DatabaseClosedError:
+    return DatabaseClosedError("the database is closed")
+
+
+def collection_not_found(name: object) -> NotFoundError:
+    return NotFoundError(
+        f"collection {name!r} does not exist",
+        code="collection_not_found",
+        remedy=f"Create it with create_collection({name!r})",
+    )
+
+
+def collection_dropped_error(name: str, how: str = "dropped or renamed") -> NotFoundError:
+    return NotFoundError(f"collection {name!r} was {how}", code="collection_dropped")
+
+
+def document_not_found(collection: str, id: str) -> NotFoundError:
+    return NotFoundError(
+        f"collection {collection!r} has no document {id!r}", code="document_not_found"
+    )
+
+
+def document_exists(collection: str, id: str) -> DuplicateKeyError:
+    return DuplicateKeyError(
+        f"document {id!r} already exists in collection {collection!r}",
+        code="document_exists",
+        remedy="Use put() or update() to change it",
+    )

@@ -126,7 +126,7 @@ cdef class Filter:
             else:
                 self._field(0, 0, condition, 1)
         except (LocatedError, SchemaError) as error:
-            raise QueryError(str(error)) from None
+            raise QueryError.from_error(error) from None
         filter_seal(&self.f)
         return self
 
@@ -201,7 +201,7 @@ cdef class Filter:
         try:
             self._conditions(0, plain(spec), 0)
         except LocatedError as error:
-            raise QueryError(str(error)) from None
+            raise QueryError.from_error(error) from None
         filter_seal(&self.f)
         return 0
 
@@ -275,7 +275,7 @@ cdef class Filter:
         if op == "$comment":
             return 0
         if op not in DOCUMENT_OPERATORS:
-            raise LocatedError(unknown_top_level_operator(op))
+            raise unknown_top_level_operator(op)
         condition = DOCUMENT_OPERATORS[op](argument)
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, depth)
@@ -407,7 +407,7 @@ cdef class Filter:
         elif op == "$elemMatch":
             self._element(parent, path, argument, depth)
         else:
-            raise LocatedError(unknown_operator(op, self._where))
+            raise unknown_operator(op, self._where)
         return 0
 
     cdef uint32_t _compare(self, uint32_t parent, uint32_t path, int op, object value) except 0:

@@ -9,9 +9,9 @@ from importlib import import_module
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity._core.filter_errors import ArgumentError, on_field
+from velocity._core.filter_errors import ArgumentError, LocatedError, on_field
 from velocity._core.interrupts import reraise_interrupt
-from velocity._core.suggestions import did_you_mean, suggest_or_list
+from velocity._core.suggestions import similar, unknown_name_error
 
 FIELD_OPERATORS = (
     "$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$exists", "$type", "$regex",
@@ -58,26 +58,28 @@ def operators_in(value: Mapping[Any, Any]) -> bool:
     if any(named) and not all(named):
         both = ", ".join(str(key) for key in value)
         raise QueryError(
-            f"cannot mix operators and field names in one dict ({both:.100}). "
-            "Use $eq to compare with a dict"
+            f"cannot mix operators and field names in one dict ({both:.100})",
+            remedy="Use $eq to compare with a dict",
         )
     return any(named)
 
 
-def unknown_operator(op: str, field: str | None) -> str:
-    """Return the message for an operator that is not valid in a condition on a field."""
+def unknown_operator(op: str, field: str | None) -> LocatedError:
+    """Return the error for an operator that is not valid in a condition on a field."""
     if op in _top_level_operators():
-        return f"{op} is a top-level operator and cannot be used{on_field(field) or ' on a value'}"
-    hint = suggest_or_list(op, FIELD_OPERATORS)
-    return f"unknown query operator {op!r:.80}{on_field(field)}{hint}"
+        return LocatedError(
+            f"{op} is a top-level operator and cannot be used{on_field(field) or ' on a value'}"
+        )
+    problem = f"unknown query operator {op!r:.80}{on_field(field)}"
+    return unknown_name_error(LocatedError, problem, op, FIELD_OPERATORS)
 
 
-def unknown_top_level_operator(op: str) -> str:
-    """Return the message for an operator that is not valid in place of a field name."""
+def unknown_top_level_operator(op: str) -> LocatedError:
+    """Return the error for an operator that is not valid in place of a field name."""
     if op in FIELD_OPERATORS:
-        return f"{op} must be applied to a field, as in {{'field': {{{op!r}: ...}}}}"
-    hint = suggest_or_list(op, _top_level_operators())
-    return f"unknown top-level query operator {op!r:.80}{hint}"
+        return LocatedError(f"{op} must be applied to a field, as in {{'field': {{{op!r}: ...}}}}")
+    problem = f"unknown top-level query operator {op!r:.80}"
+    return unknown_name_error(LocatedError, problem, op, _top_level_operators())
 
 
 def _top_level_operators() -> list[str]:
@@ -94,8 +96,9 @@ def type_bits(argument: Any) -> int:
         known = not isinstance(name, bool) and isinstance(name, (str, int, float))
         if not known or name not in _TYPES:
             names = [name for name in _TYPES if isinstance(name, str)]
-            hint = did_you_mean(name, names) or f" (expected one of {', '.join(names)})"
-            raise QueryError(f"unknown type {name!r:.80}{hint}")
+            found = similar(name, names)
+            expected = "" if found else f" (expected one of {', '.join(names)})"
+            raise QueryError(f"unknown type {name!r:.80}{expected}", suggestions=found)
         bits |= _TYPES[name]
     return bits
 

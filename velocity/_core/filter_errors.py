@@ -13,12 +13,9 @@ class ArgumentError(QueryError):
 
 
 class LocatedError(QueryError):
-    """A complete message, and the path to the part of the filter that it is about."""
+    """A complete message. It may start with the path to a part of the filter."""
 
-    def __init__(self, problem: str, path: str = "") -> None:
-        super().__init__(f"{path}: {problem}" if path else problem)
-        self.problem = problem
-        self.path = path
+    has_path = False
 
 
 def on_field(field: str | None) -> str:
@@ -28,9 +25,8 @@ def on_field(field: str | None) -> str:
 
 def inside(step: str, error: Exception) -> LocatedError:
     """Return the error with `step` at the start of its path, as in `$or[1].parts.$elemMatch`."""
-    if not isinstance(error, LocatedError):
-        return LocatedError(str(error), step)
-    return LocatedError(error.problem, f"{step}.{error.path}" if error.path else step)
+    separator = "." if isinstance(error, LocatedError) and error.has_path else ": "
+    return LocatedError.from_error(error, step + separator).amend(has_path=True)
 
 
 def of_field(field: str, error: Exception) -> LocatedError:
@@ -43,4 +39,4 @@ def of_operator(op: str, field: str | None, error: Exception) -> LocatedError:
     if isinstance(error, LocatedError):
         return error
     separator = " " if isinstance(error, ArgumentError) else ": "
-    return LocatedError(f"{op}{on_field(field)}{separator}{error}")
+    return LocatedError.from_error(error, f"{op}{on_field(field)}{separator}")

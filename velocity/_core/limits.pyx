@@ -9,7 +9,7 @@ from libc.math cimport INFINITY
 
 from sys import getsizeof
 
-from velocity._core.errors import MemoryLimitError, QueryError, QueryTimeoutError
+from velocity._core.errors import NOTHING_CHANGED, MemoryLimitError, QueryError, QueryTimeoutError
 
 cdef extern from "base/limits.h" nogil:
     bint limits_create_key(pthread_key_t *key)
@@ -165,10 +165,10 @@ cdef Limits earliest():
 def timeout_error():
     cdef Limits limits = earliest()
     remedy = "Add an index, narrow the query or increase the timeout"
-    if limits is None:
-        return QueryTimeoutError(f"the call exceeded its timeout. Nothing was changed. {remedy}")
-    return QueryTimeoutError(f"the call exceeded its timeout of {limits.seconds:.3g} s. Nothing "
-                             f"was changed. {limits.remedy or remedy}")
+    problem = "the call exceeded its timeout"
+    if limits is not None:
+        problem, remedy = f"{problem} of {limits.seconds:.3g} s", limits.remedy or remedy
+    return QueryTimeoutError(problem, effect=NOTHING_CHANGED, remedy=remedy)
 
 
 cdef int raise_stopped() except -1:
@@ -176,8 +176,9 @@ cdef int raise_stopped() except -1:
     if limits != NULL and limits.exceeded == LIMIT_MEMORY:
         raise MemoryLimitError(
             f"a sort, group or result of the query exceeds the server's query_memory "
-            f"({limits.memory:,} bytes). Nothing was changed. Add an index for the sort, pass a "
-            "limit, read the result with a cursor, or increase query_memory")
+            f"({limits.memory:,} bytes)", code="query_memory_limit", effect=NOTHING_CHANGED,
+            remedy="Add an index for the sort, pass a limit, read the result with a cursor, or "
+                   "increase query_memory")
     if limits != NULL and limits.exceeded == LIMIT_TIME:
         raise timeout_error()
     raise QueryTimeoutError("the call was cancelled. Nothing was changed")

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from itertools import islice
 
+from velocity._core.errors import E, advice_text
+
 # They bound the time that building one message takes.
 NAME_LENGTH_MAX = 64
 CANDIDATES_MAX = 1000
@@ -32,14 +34,25 @@ def nearest(name: object, candidates: Iterable[str]) -> str | None:
     for guess in (text, _SYNONYMS.get(text, text), *transposed):
         if guess in folded:
             return folded[guess]
-    similar = difflib.get_close_matches(text, folded, n=1, cutoff=0.7)
-    return folded[similar[0]] if similar else None
+    close = difflib.get_close_matches(text, folded, n=1, cutoff=0.7)
+    return folded[close[0]] if close else None
+
+
+def similar(name: object, candidates: Iterable[str]) -> tuple[str, ...]:
+    """Return the `suggestions` of an error about an unknown name."""
+    found = nearest(name, candidates)
+    return () if found is None else (found,)
+
+
+def unknown_name_error(kind: type[E], problem: str, name: object, known: Collection[str]) -> E:
+    """Return an error that suggests the nearest known name, or lists them if none is near."""
+    found = similar(name, known)
+    return kind(problem if found else problem + suggest_or_list(name, known), suggestions=found)
 
 
 def did_you_mean(name: object, candidates: Iterable[str]) -> str:
-    """Return ". Did you mean 'x'?" for the nearest candidate, or "" if none is near."""
-    found = nearest(name, candidates)
-    return "" if found is None else f". Did you mean {found!r}?"
+    """Return ". Did you mean 'x'?" or "", for a message that is not a VelocityError's."""
+    return advice_text(similar(name, candidates))
 
 
 def suggest_or_list(name: object, candidates: Collection[str]) -> str:

@@ -149,8 +149,9 @@ class Admin:
     def cluster(self) -> Cluster:
         """Implement `VelocityDB.cluster`. By default, it raises `ConfigError`."""
         raise ConfigError(
-            "this database is not part of a cluster. To run it as a node, "
-            "open it with cluster=ClusterConfig(...)"
+            "this database is not part of a cluster",
+            code="not_a_cluster",
+            remedy="To run it as a node, open it with cluster=ClusterConfig(...)",
         )
 
     def monitor_certificate(self, path: str | os.PathLike[str]) -> None:

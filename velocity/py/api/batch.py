@@ -20,7 +20,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import plain
 from velocity._core.limits import checked as interruptible
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.batch_transaction import BatchTransaction
 from velocity.py.api.filtered_writes import EDIT_FAILURES
@@ -47,7 +47,7 @@ def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> lis
         try:
             _check(operation, kinds)
         except VelocityError as error:
-            raise at_position(error, position) from None
+            raise error.amend(position=position) from None
     return result
 
 
@@ -57,8 +57,8 @@ def _check(operation: BatchOperation, kinds: tuple[str, ...]) -> None:
     kind = operation.kind
     if kind not in kinds:
         raise QueryError(
-            f"kind must be one of {', '.join(map(repr, kinds))}, got {kind!r:.80}"
-            + did_you_mean(kind, kinds)
+            f"kind must be one of {', '.join(map(repr, kinds))}, got {kind!r:.80}",
+            suggestions=similar(kind, kinds),
         )
     if not isinstance(operation.collection, str):
         raise QueryError(f"collection must be a string, got {operation.collection!r:.80}")
@@ -86,13 +86,6 @@ def _check_filter(operation: BatchOperation) -> None:
         raise QueryError(f"{operation.kind} accepts an id or a filter, not both")
     if operation.upsert and operation.kind == "delete":
         raise QueryError("delete does not accept upsert")
-
-
-def at_position(error: VelocityError, position: int) -> VelocityError:
-    """Prefix the error's message with the position of its operation, and return the error."""
-    text = str(error)
-    error.args = (f"operation {position}: {text}",)
-    return error
 
 
 def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[int]:
@@ -132,11 +125,11 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
         return db._backend.apply(chain(checks, ops()))[len(checks) :]
     except (NotFoundError, DuplicateKeyError) as error:
         if position < len(batch):
-            raise at_position(error, position) from None
+            raise error.amend(position=position) from None
         perform(BatchTransaction(db), batch)  # raises the same error, with its position
         raise  # the cause has since disappeared
     except (SchemaError, QueryError) as error:
-        raise at_position(error, position) from None
+        raise error.amend(position=position) from None
 
 
 def _apply_reading(db: VelocityDB, batch: list[BatchOperation]) -> list[int]:
@@ -159,7 +152,7 @@ def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> 
         try:
             results.append(_perform(transaction, op, position))
         except VelocityError as error:
-            raise at_position(error, position) from None
+            raise error.amend(position=position) from None
     return results
 
 

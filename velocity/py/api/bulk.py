@@ -58,7 +58,7 @@ def write_all(
         return len(apply_to(collection, ops()))
     except SchemaError as error:
         if position is not None:
-            error.args = (f"item {position}: {error}",)
+            error.amend(position=position, position_noun="item")
         raise
 
 

@@ -32,10 +32,11 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     SchemaError,
+    document_not_found,
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Backend, Op, unsupported
@@ -1271,8 +1272,8 @@ class Collection(MutableMapping[str, Any]):
             requested = Consistency(consistency)
         except ValueError:
             raise ConsistencyError(
-                f"consistency must be one of {choices(Consistency)}, got {consistency!r:.80}"
-                + did_you_mean(consistency, (level.value for level in Consistency))
+                f"consistency must be one of {choices(Consistency)}, got {consistency!r:.80}",
+                suggestions=similar(consistency, (level.value for level in Consistency)),
             ) from None
         if requested.level == self.level or (requested.level < self.level and not write):
             return
@@ -1283,7 +1284,7 @@ class Collection(MutableMapping[str, Any]):
         )
 
     def _not_found(self, id: str) -> NotFoundError:
-        return NotFoundError(f"collection {self.name!r} has no document {id!r}")
+        return document_not_found(self.name, id)
 
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
         return checked_filter(filter, self._backend.default)

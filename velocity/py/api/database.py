@@ -29,7 +29,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.collection import Collection
@@ -64,7 +64,6 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 SUGGESTIONS_MAX = 100  # with more collections than this, a failed lookup suggests no name
-_CREATE_ADVICE = ". Create it with "  # in the error of a backend for a missing collection
 
 
 def _by_name(method: Callable[Concatenate[Collection, P], T]) -> NamedMethod[VelocityDB, P, T]:
@@ -275,7 +274,9 @@ class VelocityDB:
                 return typed(self.collection(name))
         if not if_not_exists:
             raise DuplicateKeyError(
-                f"collection {name!r} already exists. Pass if_not_exists=True to reuse it"
+                f"collection {name!r} already exists",
+                code="collection_exists",
+                remedy="Pass if_not_exists=True to reuse it",
             )
         collection = self._refresh_handle(name)
         if level is not None and collection.consistency is not level:
@@ -376,16 +377,15 @@ class VelocityDB:
         return handle if self._tracer is None else ProxyCollection(handle, self._tracer.trace)
 
     def _suggest_name(self, error: NotFoundError, name: str) -> None:
-        """Add the nearest collection name to the message, unless a server has done so."""
-        if not self._suggests_names or "Did you mean" in str(error):
+        """Add the nearest collection name to the error, unless a server has done so."""
+        if not self._suggests_names or error.suggestions:
             return
         try:
             names = self._backend.list_collections()
         except VelocityError:  # must not replace the original error
             return
-        if len(names) <= SUGGESTIONS_MAX and (hint := did_you_mean(name, names)):
-            missing, _, call = str(error).partition(_CREATE_ADVICE)
-            error.args = (missing + hint + (call and f" Otherwise, create it with {call}"),)
+        if len(names) <= SUGGESTIONS_MAX:
+            error.amend(suggestions=similar(name, names))
 
     def _forget_handles(self, names: list[str]) -> None:
         with self._handles_lock:
@@ -418,7 +418,8 @@ class VelocityDB:
         with self._freeing(name):
             if not self._backend.rename_collection(name, new_name):
                 raise DuplicateKeyError(
-                    f"cannot rename {name!r}: collection {new_name!r} already exists"
+                    f"cannot rename {name!r}: collection {new_name!r} already exists",
+                    code="collection_exists",
                 )
         self._forget_handles([new_name])
 
@@ -441,7 +442,7 @@ class VelocityDB:
         try:
             yield
         except NotFoundError as error:
-            error.args = (str(error).partition(_CREATE_ADVICE)[0],)
+            error.amend(remedy=None)  # which is to create the collection
             self._suggest_name(error, name)
             raise
         finally:

@@ -32,5 +32,6 @@ def finishing(progress: str) -> Iterator[None]:
         with unlimited():
             yield
     except UnavailableError as error:
-        error.outcome, error.args = "unknown", (f"{error}. {progress}",)
+        earlier = f"{error.effect}. " if error.effect and error.outcome == "unknown" else ""
+        error.amend(outcome="unknown", effect=earlier + progress)
         raise

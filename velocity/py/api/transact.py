@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError
 from velocity._core.foreign import plain
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.batch import WRITES, apply_plain, checked, perform
 from velocity.py.api.batch_transaction import BatchTransaction
@@ -83,8 +83,8 @@ def checked_condition(item: Compare | Mapping[str, Any], position: int) -> Compa
         unknown = [name for name in item if name not in _NAMES]
         if unknown:
             raise QueryError(
-                f"{where}: unknown key {unknown[0]!r:.80}, expected one of {', '.join(_NAMES)}"
-                + did_you_mean(unknown[0], _NAMES)
+                f"{where}: unknown key {unknown[0]!r:.80}, expected one of {', '.join(_NAMES)}",
+                suggestions=similar(unknown[0], _NAMES),
             )
         missing = [name for name in ("collection", "id") if name not in item]
         if missing:

@@ -31,10 +31,10 @@ from velocity._core.engine import (
 from velocity._core.errors import (
     ConflictError,
     ConsistencyError,
-    DuplicateKeyError,
-    NotFoundError,
     SchemaError,
     VelocityError,
+    document_exists,
+    document_not_found,
 )
 from velocity._core.filter import Filter
 from velocity._core.foreign import Fields, TimeToLive, plain
@@ -233,10 +233,7 @@ class Transaction:
         """
         id, fields = id_and_fields(id, fields)
         if self._document(collection, id) is not None:
-            raise DuplicateKeyError(
-                f"document {id!r} already exists in collection {collection!r}. Use put() or "
-                "update() to change it"
-            )
+            raise document_exists(collection, id)
         return self._write("insert", collection, id, fields, ttl)
 
     @checks_arguments
@@ -609,7 +606,7 @@ class Transaction:
     def _require_document(self, collection: str, id: str) -> Document:
         document = self._document(collection, id)
         if document is None:
-            raise NotFoundError(f"collection {collection!r} has no document {id!r}")
+            raise document_not_found(collection, id)
         return document
 
     def _delete(self, collection: str, id: str) -> None:

@@ -11,9 +11,9 @@ from velocity.py.client.connection import BROKEN, Connection, reason
 from velocity.py.client.identity import ForeignServerError
 from velocity.py.tls.errors import tls_mistake
 from velocity.py.wire.addresses import Address
-from velocity.py.wire.handshake import SHUTTING_DOWN
 
 GRACE = 0.5  # seconds that the other addresses get after the first has responded
+_TRY_TLS = "The server may require TLS. If so, pass tls=TLSConfig(...)"
 
 Attempt = tuple[Address, Connection | Exception]
 
@@ -89,17 +89,19 @@ class Failures:
         if self._uses_tls:
             remedy = "Check that the server uses TLS and trusts the CA of the client's certificate"
         else:
-            remedy = "The server may require TLS. If so, pass tls=TLSConfig(...)"
+            remedy = _TRY_TLS
         return "the server closed the connection during the handshake", remedy
 
     def error(self) -> UnavailableError:
         causes = "; ".join(f"{text}: {cause}" for text, (cause, _) in self._found.items())
-        remedies = ". ".join(dict.fromkeys(remedy for _, remedy in self._found.values()))
-        return UnavailableError(f"cannot connect to a server ({causes}). {remedies}", "not-applied")
+        remedies = dict.fromkeys(remedy for _, remedy in self._found.values())
+        code = "tls_expected" if _TRY_TLS in remedies else "cannot_connect"
+        problem = f"cannot connect to a server ({causes})"
+        return UnavailableError(problem, "not-applied", code=code, remedy=". ".join(remedies))
 
 
 def _is_dropped(error: Exception) -> bool:
     """Return whether the server closed the connection without giving a reason."""
     if isinstance(error, (ConnectionResetError, BrokenPipeError, EOFError)):
-        return str(error) != SHUTTING_DOWN
+        return True
     return type(error).__name__ in ("SSLEOFError", "SSLZeroReturnError")  # without importing ssl

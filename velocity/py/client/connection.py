@@ -24,7 +24,7 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
-from velocity.py.wire.errors import OUTCOME_TEXT
+from velocity.py.wire.errors import unavailable
 from velocity.py.wire.features import MAILBOX_CALLS, Features
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
@@ -36,7 +36,7 @@ from velocity.py.wire.frames import (
     Message,
     framed,
 )
-from velocity.py.wire.handshake import SHUTTING_DOWN, is_stop_notice
+from velocity.py.wire.handshake import is_stop_notice, shutting_down
 from velocity.py.wire.tcp import configure_tcp
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
@@ -120,7 +120,7 @@ class Connection(Channel):
         self.put_back(received)
         try:
             if self.receive()[:2] != (request, MAILBOX):
-                raise FrameError("the server is shutting down")
+                raise shutting_down()
             self.reply_pending = False
             for each in descriptors:
                 self.mailbox = Mailbox(each, self.socket.fileno(), min(self.silence, SILENCE))
@@ -194,7 +194,7 @@ class Connection(Channel):
             self.socket.settimeout(min(max(seconds, 0.001), SILENCE_MAX))
             self._send_request(kind, payload)
             if (reply := self._receive_reply()) is None:
-                raise EOFError(SHUTTING_DOWN)
+                raise shutting_down()
             self.socket.settimeout(self.silence)
         except BaseException:
             self.close()
@@ -244,19 +244,15 @@ def connected_to(address: Address, timeout: float) -> socket.socket:
 
 def unknown_outcome(connection: Connection, cause: str) -> UnavailableError:
     """Return the error for a request that was sent but got no reply."""
-    return UnavailableError(
-        f"{connection.text}: no reply from the server. {OUTCOME_TEXT['unknown']}. Cause: {cause}",
-        "unknown",
-    )
+    return unavailable(f"{connection.text}: no reply from the server ({cause})", "unknown")
 
 
 def unanswered(connection: Connection) -> UnavailableError:
     """Return the error for a call that was resent until its timeout."""
-    return UnavailableError(
-        f"{connection.text}: timed out because every connection was lost before a reply arrived. "
-        f"{OUTCOME_TEXT['not-applied']}. Check the server's log output",
-        "not-applied",
+    problem = (
+        f"{connection.text}: timed out because every connection was lost before a reply arrived"
     )
+    return unavailable(problem, "not-applied", remedy="Check the server's log output")
 
 
 def reason(error: BaseException) -> str:

@@ -20,7 +20,7 @@ from velocity._core.engine import (
     RemoteNames,
     exchange,
 )
-from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.errors import SchemaError, collection_dropped_error
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
@@ -172,7 +172,7 @@ class Documents(FastPathClient):
         if reply is None:
             return None
         if result_of(reply) != number:
-            raise NotFoundError(f"collection {name!r} was dropped or renamed")
+            raise collection_dropped_error(name)
         edits, renames = (each in connection.features for each in (EDITS, RENAMES))
         names = RemoteNames(name, number, self.backend.default, edits, renames)
         self.server_names = cached = connection.instance, names

@@ -18,7 +18,7 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import LoopRequests, TaskWait, resume_tasks
 from velocity.py.client.connection import BROKEN, Connection, reason, unknown_outcome
 from velocity.py.wire.frames import FrameError, Message
-from velocity.py.wire.handshake import is_stop_notice
+from velocity.py.wire.handshake import is_stop_notice, shutting_down
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, TimerHandle
@@ -109,7 +109,7 @@ class LoopConnection(LoopRequests):
                 if request is None:
                     if self._is_final_notice(message):
                         self._written = 0  # no unanswered request has had an effect
-                        raise EOFError("the server is shutting down")
+                        raise shutting_down()
                     continue
                 if is_stop_notice(message):
                     self.stopping = True

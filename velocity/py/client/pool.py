@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from velocity._core.engine import detect_fork
-from velocity._core.errors import DatabaseClosedError, UnavailableError
+from velocity._core.errors import DatabaseClosedError, UnavailableError, database_closed
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
 from velocity._core.limits import is_limited
@@ -204,7 +204,7 @@ class Pool:
             if not (check and connection.has_ended()):
                 return connection
             connection.close()
-        raise DatabaseClosedError("the database is closed")
+        raise database_closed()
 
     def keep(self, connection: Connection) -> None:
         """Return a connection to the pool."""
@@ -260,7 +260,7 @@ class Pool:
                 raise failures.error()
             time.sleep(PAUSE)
             if self.closed and only is None:  # after a probe, a write must report its outcome
-                raise DatabaseClosedError("the database is closed")
+                raise database_closed()
 
     def _attempt_each(self, addresses: Sequence[Address], end: float) -> Iterator[Attempt]:
         """Try the addresses in turn. They share the time, since one may never respond."""

@@ -18,6 +18,7 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     QueryTimeoutError,
+    database_closed,
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
@@ -160,7 +161,7 @@ class RemoteBackend(RpcBackend):
         try:
             super().load(collection, documents)
         except QueryError as error:
-            if repr(METHODS["load"].wire) not in str(error):
+            if error.code != "unsupported_method":
                 raise
             raise ConfigError(
                 "the server must run VelocityDB 0.2.0 or later to store documents with their "
@@ -184,7 +185,7 @@ class RemoteConversation:
 
     def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
         if self._backend.closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
         return self._backend.send(method, collection, (), kwargs, self._line)
 
     def end(self, is_idle: bool) -> None:

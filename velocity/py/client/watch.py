@@ -16,7 +16,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import HistoryPin
-from velocity._core.errors import DatabaseClosedError, VelocityError
+from velocity._core.errors import VelocityError, database_closed
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.api.watch import Watch
@@ -77,7 +77,7 @@ class RemoteReader:
             if self._stopped or length_hint(self._ready):
                 return not self._stopped
             if self._backend.closed:
-                raise DatabaseClosedError("the database is closed")
+                raise database_closed()
             since = self._since
             events, sequence, position = self._backend.send(
                 METHODS["watch"],

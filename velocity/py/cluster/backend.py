@@ -98,8 +98,8 @@ class NodeBackend(EmbeddedBackend):
                 self.node = ManagedNode(cluster, directory, config.replication_factor, settings)
             except BaseException as error:
                 listener.socket.close()
-                if isinstance(error, CorruptionError) and REPLACE_NODE not in str(error):
-                    error.args = (f"{error}. {_CORRUPT_NODE}",)
+                if isinstance(error, CorruptionError) and error.remedy is None:
+                    error.amend(remedy=_CORRUPT_NODE)
                 raise
         except BaseException:
             super().close()

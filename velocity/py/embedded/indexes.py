@@ -25,7 +25,7 @@ from velocity._core.engine import (
     is_follower,
 )
 from velocity._core.errors import MemoryLimitError, NotFoundError, SchemaError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
@@ -106,9 +106,10 @@ def drop(collection: CollectionBase, name: str) -> None:
         kept = [stored for stored in _definitions(metadata) if stored["name"] != name]
         if len(kept) == len(_definitions(metadata)):
             names = [stored["name"] for stored in kept]
-            existing = f". Existing indexes: {', '.join(names)}" if names else ""
-            hint = did_you_mean(name, names) or existing
-            raise NotFoundError(f"collection {collection.name!r} has no index {name!r}{hint}")
+            found = similar(name, names)
+            existing = f". Existing indexes: {', '.join(names)}" if names and not found else ""
+            problem = f"collection {collection.name!r} has no index {name!r}{existing}"
+            raise NotFoundError(problem, code="index_not_found", suggestions=found)
         if kept:
             metadata["indexes"] = kept
         else:

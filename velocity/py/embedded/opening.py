@@ -205,7 +205,7 @@ def _directory_of(config: Config) -> _Directory:
     try:
         found = os.stat(path)
     except FileNotFoundError:
-        raise NotFoundError(f"{path}: no database found") from None
+        raise NotFoundError(f"{path}: no database found", code="database_not_found") from None
     except OSError as error:
         reraise_interrupt(error)
         raise StorageError(error.errno, f"cannot open {path}: {error.strerror}") from None

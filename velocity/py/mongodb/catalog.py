@@ -21,6 +21,7 @@ from velocity._core.errors import (
     NotFoundError,
     PermissionDeniedError,
     UnavailableError,
+    collection_dropped_error,
 )
 from velocity._core.limits import remaining
 from velocity.py.api.outcomes import finishing, preparing
@@ -42,7 +43,7 @@ POLL = 0.02
 
 
 def dropped(name: str) -> NotFoundError:
-    return NotFoundError(f"collection {name!r} was dropped or renamed")
+    return collection_dropped_error(name)
 
 
 class Catalog:

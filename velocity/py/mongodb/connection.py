@@ -20,10 +20,10 @@ from pymongo.read_concern import ReadConcern
 from velocity._core.engine import detect_fork
 from velocity._core.errors import (
     ConfigError,
-    DatabaseClosedError,
     PermissionDeniedError,
     UnavailableError,
     VelocityError,
+    database_closed,
 )
 from velocity._core.limits import check, timeout_error
 from velocity.py.api.registry import ConnectOptions
@@ -167,7 +167,7 @@ class Connection:
 
     def check_open(self) -> None:
         if self.closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
 
     def close(self) -> None:
         """Reject new calls. Those in progress can finish or abort, and the last one disconnects."""

@@ -12,7 +12,11 @@ from copy import copy
 from operator import length_hint
 from typing import Any, NamedTuple
 
-from velocity._core.errors import DatabaseClosedError, HistoryLostError, VelocityError
+from velocity._core.errors import (
+    HistoryLostError,
+    VelocityError,
+    database_closed,
+)
 from velocity._core.filter import Filter
 from velocity.py.api.watch import SLICE, MakeEvent, Watch
 from velocity.py.mongodb.changes import WATCH_AGAIN
@@ -183,7 +187,7 @@ class MongoReader:
 
     def _check_open(self) -> None:
         if self._feeds.closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
 
     def _raise_error(self) -> None:
         """Raise the error that ended the subscription, once. The next read starts another feed."""

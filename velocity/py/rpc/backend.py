@@ -15,7 +15,7 @@ from velocity._core.engine import (
     make_documents,
     records_of,
 )
-from velocity._core.errors import DatabaseClosedError, DuplicateKeyError
+from velocity._core.errors import DuplicateKeyError, database_closed
 from velocity._core.limits import remaining
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
@@ -145,7 +145,7 @@ class RpcBackend(Backend):
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
         if self.closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
         named = [[kind, [each.name, each._number], *rest] for kind, each, *rest in ops]
         versions: list[int] = self.call("commit", None, named) if named else []
         return versions

@@ -46,8 +46,9 @@ def parse(message: dict[str, Any]) -> WireCall:
     method = WIRE_METHODS.get(name)
     if method is None or (method.target is Target.DATABASE) != (collection is None):
         raise QueryError(
-            f"the server does not support the method {name[:80]!r}. Upgrade the server if it is "
-            "older than the client"
+            f"the server does not support the method {name[:80]!r}",
+            code="unsupported_method",
+            remedy="Upgrade the server if it is older than the client",
         )
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout)

@@ -14,7 +14,7 @@ from itertools import takewhile
 from typing import Any
 
 from velocity._core.engine import Engine, QueryResult, remove_expired
-from velocity._core.errors import NotFoundError, UnavailableError
+from velocity._core.errors import NotFoundError, UnavailableError, collection_dropped_error
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -70,7 +70,7 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
     except NotFoundError:
         handle = None
     if handle is None or handle._wire_number != number:
-        raise NotFoundError(f"collection {name!r} was dropped or renamed")
+        raise collection_dropped_error(name)
     return handle
 
 

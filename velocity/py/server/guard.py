@@ -98,7 +98,7 @@ class Guard:
         if handle is None or handle._stale:
             self._handles = handles = _handles_by_number(self._db)
             if (handle := handles.get(number)) is None:
-                raise NotFoundError("the collection was dropped")
+                raise NotFoundError("the collection was dropped", code="collection_dropped")
         name = handle.name
         if not self._permissions.allows(Role.READ_ONLY, name):  # the error must not name it
             raise PermissionDeniedError("permission denied: no role is granted on this collection")
@@ -135,5 +135,5 @@ def hiding_names(permissions: Permissions) -> Iterator[None]:
         yield
     except NotFoundError as error:
         if not permissions.allows(Role.READ_ONLY):
-            error.args = (str(error).partition(". Did you mean ")[0],)
+            error.amend(suggestions=())
         raise

@@ -7,11 +7,11 @@ import time
 from collections.abc import Callable, Collection
 from typing import Any
 
-from velocity._core.errors import QueryTimeoutError, UnavailableError
+from velocity._core.errors import QueryTimeoutError
 from velocity._core.limits import Limits
 from velocity.py.config.settings import Config
 from velocity.py.rpc.dispatch import WireCall
-from velocity.py.wire.handshake import STOPS
+from velocity.py.wire.handshake import shutting_down
 from velocity.py.wire.readiness import Readiness
 
 MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
@@ -53,7 +53,7 @@ class RunningQueries:
             return limits.run(execute, *args)
         except QueryTimeoutError:
             if limits.cancelled:  # a client that is still connected resends the call
-                raise UnavailableError(STOPS, "not-applied") from None
+                raise shutting_down() from None
             raise
         finally:
             self._running.discard(limits)

@@ -14,10 +14,10 @@ from functools import partial
 
 from velocity._core.errors import (
     ConfigError,
-    DatabaseClosedError,
     DatabaseLockedError,
     UnavailableError,
     VelocityError,
+    database_closed,
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.connection import BROKEN, SILENCE, Connection
@@ -31,11 +31,10 @@ from velocity.py.wire.addresses import Address
 PAUSE = 0.01  # seconds between attempts to reach an owner
 
 
-def owner_unreachable(locked: DatabaseLockedError) -> str:
-    """Return the message of a lock error, with the reason why sharing failed before its advice."""
-    holder, separator, advice = str(locked).partition(". Use share=True")
+def owner_unreachable(locked: DatabaseLockedError) -> DatabaseLockedError:
+    """Add the reason why sharing failed to a lock error, and return it."""
     cause = "That process did not open it with share=True, or is not responding"
-    return f"{holder}. {cause}{separator}{advice}"
+    return locked.amend(problem=f"{locked.problem}. {cause}")
 
 
 def anchored(config: Config) -> Config:
@@ -103,19 +102,19 @@ class SharedPool(Pool):
         """Connect to the owner, failing over to this process if there is none."""
         while (connection := self.join(end)) is None:
             if self.closed:
-                raise DatabaseClosedError("the database is closed")
+                raise database_closed()
             try:
                 if self._become_owner():
                     end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery
                     continue
-                cause = (
+                cause = VelocityError(
                     f"{self.directory}: this process owns the data directory, but its server is "
                     "not responding"
                 )
             except DatabaseLockedError as error:
                 cause = owner_unreachable(error)
             if time.monotonic() >= end:
-                raise UnavailableError(cause, "not-applied")
+                raise UnavailableError.from_error(cause).amend(outcome="not-applied")
             time.sleep(PAUSE)
         return connection
 

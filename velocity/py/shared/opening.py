@@ -27,5 +27,5 @@ def open_shared(config: Config) -> Backend:
             pool.keep(connection)
             return SharedBackend(config, pool)
         if time.monotonic() >= end:
-            raise DatabaseLockedError(owner_unreachable(locked), locked.pid)
+            raise owner_unreachable(locked)
         time.sleep(PAUSE)

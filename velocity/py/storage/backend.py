@@ -11,13 +11,15 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import (
-    DatabaseClosedError,
     NotFoundError,
     PermissionDeniedError,
     SchemaError,
     StorageError,
     UnavailableError,
     UniqueError,
+    collection_dropped_error,
+    collection_not_found,
+    database_closed,
 )
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
@@ -146,7 +148,7 @@ class StorageBackend(Storage, Backend):
             DatabaseClosedError: `close` has been called.
         """
         if self._closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
 
     def entry_of(self, collection: Collection) -> CatalogEntry:
         """Read the current catalog entry of a collection.
@@ -160,7 +162,7 @@ class StorageBackend(Storage, Backend):
         self.check_open()
         entry = self.catalog_entry(collection.name)
         if entry is None or entry.number != collection._number:
-            raise NotFoundError(f"collection {collection.name!r} was dropped or renamed")
+            raise collection_dropped_error(collection.name)
         return entry
 
     def _check_name(self, collection: Collection) -> None:
@@ -285,9 +287,7 @@ class StorageBackend(Storage, Backend):
     def _named(self, name: str) -> CatalogEntry:
         entry = self._entry_if_any(name)
         if entry is None:
-            raise NotFoundError(
-                f"collection {name!r} does not exist. Create it with create_collection({name!r})"
-            )
+            raise collection_not_found(name)
         return entry
 
     def schema(self, collection: Collection) -> Schema | None:

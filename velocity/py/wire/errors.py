@@ -9,7 +9,8 @@ import builtins
 import sys
 from typing import Any
 
-from velocity._core.errors import VelocityError
+from velocity._core.errors import UnavailableError, VelocityError
+from velocity.py.wire.legacy import STOP_DATA, recover_attributes
 
 _OURS = sys.modules[VelocityError.__module__]
 _KNOWN: dict[str, type[Exception]] = {
@@ -26,10 +27,20 @@ OUTCOME_TEXT = {
 }
 
 
+def unavailable(problem: str, outcome: str, **attributes: Any) -> UnavailableError:
+    """Return an error whose message states its outcome."""
+    return UnavailableError(problem, outcome, effect=OUTCOME_TEXT[outcome], **attributes)
+
+
 def error_data(error: Exception) -> dict[str, Any]:
     """Serialize an error. An unknown class is replaced by its nearest known base class."""
     kind = next(each for each in type(error).__mro__ if _KNOWN.get(each.__name__) is each)
-    return {"type": kind.__name__, "args": list(error.args), "attributes": dict(vars(error))}
+    attributes = dict(vars(error))
+    if isinstance(error, VelocityError):
+        if error.code == "shutting_down":
+            return STOP_DATA
+        attributes["code"] = error.code
+    return {"type": kind.__name__, "args": list(error.args), "attributes": attributes}
 
 
 def error_of(data: dict[str, Any]) -> Exception:
@@ -39,4 +50,8 @@ def error_of(data: dict[str, Any]) -> Exception:
     error = kind(*args)
     error.args = tuple(args)
     vars(error).update(data.get("attributes") or {})
+    if isinstance(error, VelocityError):
+        error.suggestions = tuple(error.suggestions)
+        if "code" not in vars(error):
+            recover_attributes(error)
     return error

@@ -6,20 +6,22 @@ import math
 import struct
 from typing import Any
 
-from velocity._core.errors import UnavailableError, VelocityError
-from velocity.py.wire.errors import error_data, error_of
+from velocity._core.errors import VelocityError
+from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError, Message
+from velocity.py.wire.legacy import STOP_DATA
 from velocity.py.wire.values import decoded, encoded
 
 _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the client's random name
 WELCOME_HEAD = struct.Struct("<HH")  # protocol version, zero
 
 HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepted
-# This text is part of the protocol and must not change. Clients of every release compare it, to
-# recognize a request that was not executed and can be resent.
-STOPS = "the server stops: connect again, or to another"
-STOP_NOTICE = encoded(error_data(UnavailableError(STOPS, "not-applied")))  # payload of an ERROR
-SHUTTING_DOWN = "the server is shutting down"
+STOP_NOTICE = encoded(STOP_DATA)  # the payload of an ERROR
+
+
+def shutting_down() -> FrameError:
+    """Return the error of a request that the server did not execute, and that can be resent."""
+    return FrameError("the server is shutting down", "not-applied", code="shutting_down")
 
 
 def is_stop_notice(message: Message) -> bool:
@@ -65,8 +67,8 @@ def check_hello(payload: bytes) -> dict[str, Any]:
 def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
     """Decode the server's reply to HELLO.
 
-    Raises the server's error if it rejects the client, EOFError if it is shutting down, and
-    FrameError if it is invalid or incompatible.
+    Raises the server's error if it rejects the client, and FrameError if it is shutting down,
+    invalid or incompatible.
     """
     refused = kind == ERROR
     invalid = FrameError("invalid handshake: the peer is not a VelocityDB server")
@@ -85,5 +87,5 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
         raise invalid
     if refused:
         error = error_of(about)
-        raise EOFError(SHUTTING_DOWN) if str(error) == STOPS else error
+        raise shutting_down() if getattr(error, "code", None) == "shutting_down" else error
     return about

@@ -116,8 +116,7 @@ cdef class CollectionBase:
                 collection_release(c)
                 status = VEL_NOT_FOUND
         if status == VEL_NOT_FOUND:
-            raise NotFoundError(
-                f"collection {name!r} does not exist. Create it with create_collection({name!r})")
+            raise collection_not_found(name)
         if status:
             raise_status(engine.e, status, NULL)
         self._engine = engine
@@ -336,7 +335,7 @@ cdef class CollectionBase:
     def __getitem__(self, id):
         document = self._read(id, None)
         if document is None:
-            raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
+            raise document_not_found(self.name, id)
         return document
 
     def __contains__(self, id):
@@ -695,7 +694,7 @@ cdef class CollectionBase:
         if has_moved(self):
             del self._moved[id]
         elif not self._write(id, WRITE_DELETE, REQUIRE_NONE, 0, None, None, None):
-            raise NotFoundError(f"collection {self.name!r} has no document {id!r}")
+            raise document_not_found(self.name, id)
 
     def insert_many(self, pairs, *, ttl=None, consistency=None, timeout=None):
         if timeout is not None:
@@ -737,7 +736,7 @@ cdef class CollectionBase:
                     check_limits()
         except SchemaError as error:
             if in_item:
-                error.args = (f"item {batch.writes.size // sizeof(vel_write)}: {error}",)
+                error.amend(position=batch.writes.size // sizeof(vel_write), position_noun="item")
             raise
         return batch.run()
 

@@ -51,7 +51,7 @@ def evolve_schema(CollectionBase collection not None, schema, indexes, store):
         status = evolve_begin(collection.e, collection.c, compiled)
     if status == VEL_BUSY:
         raise ConflictError(f"the schema of collection {collection.name!r} is being changed by "
-                            "another thread. Try again")
+                            "another thread", remedy="Try again")
     if status:
         raise_status(collection.e, status, &error)
     try:

@@ -274,26 +274,22 @@ cdef int raise_mismatch(vel_write *w, int unmet) except -1:
 
 cdef int raise_gone(vel_collection *c, const char *name) except -1:
     """Raise the exception for a handle whose collection no longer has its name."""
-    raise NotFoundError(f"collection {text_of(name)!r} was "
-                        + ("dropped" if collection_dropped(c) else "renamed"))
+    raise collection_dropped_error(text_of(name), "dropped" if collection_dropped(c) else "renamed")
 
 
 cpdef int raise_unmet(str name, object id, int unmet) except -1:
     """Raise the exception for an unmet precondition on document `id` of collection `name`."""
     if unmet == UNMET_PRESENT:
-        raise DuplicateKeyError(
-            f"document {id!r} already exists in collection {name!r}. Use put() or update() to "
-            "change it")
+        raise document_exists(name, id)
     if unmet == UNMET_ABSENT:
-        raise NotFoundError(f"collection {name!r} has no document {id!r}")
+        raise document_not_found(name, id)
     if unmet == UNMET_DROPPED:
-        raise NotFoundError(f"collection {name!r} was dropped or renamed")
+        raise collection_dropped_error(name)
     if unmet == UNMET_EDIT:
         raise EditDeclinedError
-    if unmet == UNMET_UNCHANGED:
-        raise ConflictError(f"collection {name!r} was modified concurrently. Retry the transaction")
-    raise ConflictError(
-        f"document {id!r} of collection {name!r} was modified concurrently. Retry the transaction")
+    part = "" if unmet == UNMET_UNCHANGED else f"document {id!r} of "
+    raise ConflictError(f"{part}collection {name!r} was modified concurrently",
+                        remedy="Retry the transaction")
 
 
 cdef int raise_invalid_document(vel_write *w, vel_error *error) except -1:
@@ -301,5 +297,5 @@ cdef int raise_invalid_document(vel_write *w, vel_error *error) except -1:
     name = text_of(collection_name(w.collection))
     id = PyUnicode_DecodeUTF8(<const char *>w.id, w.id_size, NULL)
     undeclared, *declared = text_of(error.path).split("\n")  # see schema_fit
-    hint = did_you_mean(undeclared, declared) if declared else ""
-    raise SchemaError(f"collection {name!r}, document {id!r}: {text_of(error.what)}{hint}")
+    raise SchemaError(f"collection {name!r}, document {id!r}: {text_of(error.what)}",
+                      suggestions=similar(undeclared, declared) if declared else ())

@@ -120,7 +120,8 @@ cdef class ChangeReader:
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(
                 f"the change stream of collection {self.collection.name!r} fell too far behind: "
-                f"the changes after sequence {self.sequence} are no longer retained. {WATCH_AGAIN}")
+                f"the changes after sequence {self.sequence} are no longer retained",
+                remedy=WATCH_AGAIN)
         if status:
             self.collection._check()
             raise_status(self.collection.e, status, &error)
@@ -177,7 +178,7 @@ cdef class ChangeReader:
             gil_request()
         gil_acquired()
         if status == VEL_E_CLOSED:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
         return status != VEL_BUSY
 
     def stop(self):

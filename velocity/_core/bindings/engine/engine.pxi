@@ -72,9 +72,9 @@ cdef class Engine:
         log_reports()
         if status == VEL_E_MEMORY_LIMIT:
             raise MemoryLimitError(f"{data_dir or 'memory'}: the database does not fit in "
-                                   f"max_memory ({max_memory} bytes). Increase max_memory")
+                                   f"max_memory ({max_memory} bytes)", remedy="Increase max_memory")
         if status == VEL_NOT_FOUND:
-            raise NotFoundError(f"{data_dir}: no database found")
+            raise NotFoundError(f"{data_dir}: no database found", code="database_not_found")
         if status == VEL_BUSY:
             raise UnavailableError(f"{data_dir}: {OWNER_UNRESPONSIVE}", "not-applied")
         if status:
@@ -230,7 +230,7 @@ cdef class Engine:
             status = catalog_rename(self.e, bytes, size, new_bytes, new_size, &error)
         count_catalog_change(self.root)
         if status == VEL_NOT_FOUND:
-            raise NotFoundError(f"collection {name!r} does not exist")
+            raise collection_not_found(name)
         if status < 0:
             raise_status(self.e, status, &error)
         return status == VEL_OK

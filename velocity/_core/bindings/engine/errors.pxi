@@ -28,16 +28,18 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
         raise MemoryError("out of memory")
     if status == VEL_E_MEMORY_LIMIT and e != NULL and not e.options.max_memory:
         raise MemoryLimitError(
-            "the documents and indexes of a database can use at most 128 GiB of memory. Nothing "
-            "was changed. The hybrid and persistent storage modes keep less data in memory")
+            "the documents and indexes of a database can use at most 128 GiB of memory",
+            effect=NOTHING_CHANGED,
+            remedy="The hybrid and persistent storage modes keep less data in memory")
     if status == VEL_E_MEMORY_LIMIT and e != NULL and engine_is_cache(e):
         raise MemoryLimitError(
             f"the write is too large for max_memory ({e.options.max_memory} bytes): a document or "
-            "batch can use at most half of it. Nothing was changed. Increase max_memory")
+            "batch can use at most half of it", effect=NOTHING_CHANGED,
+            remedy="Increase max_memory")
     if status == VEL_E_MEMORY_LIMIT:
         raise MemoryLimitError(
             f"the operation would exceed max_memory ({e.options.max_memory if e != NULL else 0} "
-            "bytes). Nothing was changed. Delete documents or increase max_memory")
+            "bytes)", effect=NOTHING_CHANGED, remedy="Delete documents or increase max_memory")
     if status == VEL_E_IO or status == VEL_E_FAILED or status == VEL_E_FULL:
         raise StorageError(error.sys_errno, f"{error_location(error)}{text_of(error.what)}")
     if status == VEL_E_CORRUPT:
@@ -48,11 +50,9 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
             location = f"{path}: "
         raise CorruptionError(location + text_of(error.what), path, error.offset)
     if status == VEL_E_LOCKED:
-        pid = error.offset or None
-        raise DatabaseLockedError(
-            f"{error_location(error)}{text_of(error.what)}. {locked_advice()}", pid)
+        raise locked_error(f"{error_location(error)}{text_of(error.what)}", error.offset or None)
     if status == VEL_E_CLOSED:
-        raise DatabaseClosedError("the database is closed")
+        raise database_closed()
     if status == VEL_E_READ_ONLY and e != NULL and e.options.replica:
         raise ReadOnlyError("cannot write: only the Raft log changes the replica of a cluster node")
     if status == VEL_E_READ_ONLY:
@@ -64,13 +64,17 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     raise SchemaError(text_of(error.what))
 
 
-cdef str locked_advice():
-    """Return advice for a directory that another process has locked."""
+cdef object locked_error(str problem, object pid):
+    """Return the error for a directory that another process has locked."""
     processes = sys.modules.get("multiprocessing.process")
     if processes is not None and getattr(processes.current_process(), "_inheriting", False):
-        return ("Open the database inside a function or under `if __name__ == \"__main__\":`, "
-                "because multiprocessing imports the main module in every process it starts")
-    return "Use share=True in every process, or read_only=True to read without the lock"
+        return DatabaseLockedError(
+            problem, pid, code="opened_on_import",
+            remedy="Open the database inside a function or under `if __name__ == \"__main__\":`, "
+                   "because multiprocessing imports the main module in every process it starts")
+    return DatabaseLockedError(
+        problem, pid,
+        remedy="Use share=True in every process, or read_only=True to read without the lock")
 
 
 cdef extern from "python/pycodec.h":
@@ -113,9 +117,9 @@ cdef int raise_unusable(vel_engine *e) except -1:
     """Raise if the engine is closed or was inherited through a fork."""
     cdef vel_status status = engine_usable(e)
     if status == VEL_E_CLOSED:
-        raise DatabaseClosedError("the database is closed")
+        raise database_closed()
     if status == VEL_E_LOCKED:
         raise DatabaseLockedError(
-            f"the database was opened by process {e.pid} before this process was forked. Open it "
-            "after the fork", e.pid)
+            f"the database was opened by process {e.pid} before this process was forked", e.pid,
+            code="opened_before_fork", remedy="Open it after the fork")
     return 0

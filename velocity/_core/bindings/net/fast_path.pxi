@@ -296,7 +296,7 @@ cdef class FastPathCall:
                 self._add(id, fields, out)
                 at += 1
         except SchemaError as error:
-            error.args = (f"item {at}: {error}",)
+            error.amend(position=at, position_noun="item")
             raise
         return 0
 
@@ -347,7 +347,7 @@ cdef class FastPathCall:
         if fast_path_read_reply(payload, size, &a):
             raise_unreadable()
         if a.result == FAST_PATH_UNMET and a.unmet == UNMET_DROPPED:
-            raise NotFoundError(f"collection {self._of.name!r} was dropped or renamed")
+            raise collection_dropped_error(self._of.name)
         names = self._of._learn(self._names, 0 if a.result == FAST_PATH_RETRY else self._confirmed,
                                 &a)
         if a.result == FAST_PATH_RETRY:

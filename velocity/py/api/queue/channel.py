@@ -9,7 +9,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.engine import Renewer, after_fork, detect_fork
-from velocity._core.errors import DatabaseClosedError, QueryTimeoutError, UnavailableError
+from velocity._core.errors import (
+    QueryTimeoutError,
+    UnavailableError,
+    database_closed,
+)
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.renewal import Renewal
@@ -105,7 +109,7 @@ class Channel:
 
     def _check_open(self) -> None:
         if self._closed:
-            raise DatabaseClosedError("the database is closed")
+            raise database_closed()
 
     def close(self) -> None:
         """Stop the renewals and end all waits."""

@@ -104,7 +104,7 @@ class EngineLogStore:
             if entries[-1].log_index != entries[-2].log_index + 1:
                 path, missing = self._db.config.data_dir, entries[-2].log_index + 1
                 raise CorruptionError(
-                    f"{path}: entry {missing} of the Raft log is missing. {REPLACE_NODE}"
+                    f"{path}: entry {missing} of the Raft log is missing", remedy=REPLACE_NODE
                 )
         self._first, self._last = entries[0].log_index, entries[-1].log_index
         return PersistentState(

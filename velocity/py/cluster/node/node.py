@@ -13,7 +13,13 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError, VelocityError
+from velocity._core.errors import (
+    ConfigError,
+    DatabaseClosedError,
+    UnavailableError,
+    VelocityError,
+    database_closed,
+)
 from velocity._core.waiting import Call, Wait, steady_clock
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
@@ -158,7 +164,7 @@ class Node(Driver):
 
     def close(self) -> None:
         """Stop the node without leaving the cluster. Idempotent."""
-        self._stop("the database is closed")
+        self._stop(database_closed().problem)
         self._join_threads()
         self.transport.close()
         self.state.close()
@@ -389,8 +395,8 @@ class Node(Driver):
     def _error_for(self, outcome: str) -> VelocityError:
         """Return the error for a call that failed with this outcome."""
         if self._stopped is not None and not (self.left or self.failure):
-            in_flight = f". {OUTCOME_TEXT[outcome]}" if outcome == "unknown" else ""
-            return DatabaseClosedError(self._stopped + in_flight)
+            effect = OUTCOME_TEXT[outcome] if outcome == "unknown" else None
+            return DatabaseClosedError(self._stopped, effect=effect)
         return self.unavailable(outcome)
 
     def read_barrier(self, timeout: float, document: Any = None) -> None:
@@ -445,7 +451,7 @@ class Node(Driver):
     def unavailable(self, outcome: str) -> UnavailableError:
         """Return the error for a call that the cluster could not complete."""
         kind = NodeFailedError if self.failure else UnavailableError
-        return kind(f"{self.describe_outage()}. {OUTCOME_TEXT[outcome]}", outcome)
+        return kind(self.describe_outage(), outcome, effect=OUTCOME_TEXT[outcome])
 
     def describe_outage(self) -> str:
         """Return why this node cannot complete calls, and the remedy."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from copy import copy
 from typing import Any, TypeVar
 
 from velocity._core.errors import UnavailableError
@@ -38,8 +39,7 @@ class RequestScope:
             return function(*arguments)
         except UnavailableError as error:
             if self.has_written and error.outcome == "not-applied":
-                reason = str(error).removesuffix(f". {OUTCOME_TEXT['not-applied']}")
-                raise type(error)(f"{reason}. {OUTCOME_TEXT['unknown']}", "unknown") from None
+                raise copy(error).amend(outcome="unknown", effect=OUTCOME_TEXT["unknown"]) from None
             raise
         finally:
             current.scope = None

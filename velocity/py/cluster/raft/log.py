@@ -139,7 +139,8 @@ class RaftLog:
         if index < self.first_index:
             raise CorruptionError(
                 f"the Raft log starts after entry {self.first_index}, but this node has applied "
-                f"entries only up to {index}. {REPLACE_NODE}"
+                f"entries only up to {index}",
+                remedy=REPLACE_NODE,
             )
         if index > self.last_index or self.term_at(index) != term:
             self.reset(index, term, members)

@@ -19,7 +19,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import records_of, set_schema
 from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -85,8 +85,8 @@ class EventualCollection(EmbeddedCollection):
         if name not in self._backend.numbers:  # only the log creates collections on all nodes
             raise ConsistencyError(
                 f"$out and $merge from eventual collection {self.name!r} must write to an "
-                f"existing eventual collection, got {name!r}"
-                f"{did_you_mean(name, list(self._backend.numbers))}"
+                f"existing eventual collection, got {name!r}",
+                suggestions=similar(name, list(self._backend.numbers)),
             )
 
 
