@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.console import console, fetch
-from velocity.py.console import paging
+from velocity.py.console import queries
 
 IDS = [f"k{n:03}" for n in range(300)]
 
@@ -42,7 +42,7 @@ def test_other_documents_do_not_change_the_pages(db, indexes, sort):
     [("a", {"a": 1}, ""), ("a", {}, "-a"), ("ac", {"a": 1}, "c")],
 )
 def test_an_index_is_read_only_to_the_end_of_the_page(db, monkeypatch, indexes, filter, sort):
-    monkeypatch.setattr(paging, "SORTED_MAX", 100)
+    monkeypatch.setattr(queries, "SORTED_MAX", 100)
     for field in indexes:
         db["items"].create_index(field)
     with console(db) as page:

@@ -1,4 +1,10 @@
-"""The endpoints that query a collection, within limits of time and size."""
+"""The endpoints that query a collection, within limits of time and size.
+
+The pages of a query have one order, which writes to other documents do not change. Sorting by the
+id last does that for any query, but no index provides such a sort, so each page reads all matches.
+An index that is read in order is stable too, because its entries with equal keys have a fixed
+order, and it stops at the end of the page.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +19,20 @@ from velocity._core.limits import Limits
 from velocity.py.api.collection import Collection
 from velocity.py.config.access import Role
 from velocity.py.console.descriptions import with_metadata
-from velocity.py.console.paging import Plan, follows_index, with_id
-from velocity.py.console.request import Request
-from velocity.py.console.responses import JSON, Response, json_response
+from velocity.py.console.http import JSON, Request, Response, json_response
 from velocity.py.console.subject import Access
 from velocity.py.formats.json_text import dump_json, load_fields
+from velocity.py.language.id_field import ID
 
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
 SECONDS_MAX = 10.0  # per query
 MEMORY_MAX = 256 << 20  # bytes per sort or result
 LARGE_DOCUMENTS = 8  # this many fit in that memory, whatever their size
+
+Plan = dict[str, Any]
+
+SORTED_MAX = 5_000  # index entries that are cheap to sort for each page
 
 
 def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
@@ -77,11 +86,11 @@ def _planned(
     # MongoDB's shards return equal keys in any order.
     if (filter or sort) and request.subject.access is not Access.STORAGE:
         probe = explain(sort, 0, 0)  # reads no documents
-        if probe is not None and follows_index(probe):
+        if probe is not None and _follows_index(probe):
             plan = explain(sort, limit, offset)
-            if plan is None or follows_index(plan):
+            if plan is None or _follows_index(plan):
                 return sort, plan
-    return with_id(sort), explain(with_id(sort), limit, offset)
+    return _with_id(sort), explain(_with_id(sort), limit, offset)
 
 
 def _page(
@@ -108,3 +117,20 @@ def _texts(found: Iterable[Document], limit: int) -> tuple[list[str], bool]:
         texts.append(dump_json(with_metadata(document)))
         size += len(texts[-1])
     return texts, False
+
+
+def _with_id(sort: list[str]) -> list[str]:
+    """Return the sort with the id as its tiebreaker."""
+    return sort if ID in sort or f"-{ID}" in sort else [*sort, ID]
+
+
+def _follows_index(plan: Plan) -> bool:
+    """Return whether a query with this plan returns its documents in the order of an index.
+
+    Writes can change the planner's choice among several indexes, so their order is used only where
+    sorting is expensive.
+    """
+    if plan["plan"] != "index" or plan["order"] == "sort":
+        return False
+    entries = [each["entries"] for each in plan["candidates"] if each["plan"] == "index"]
+    return len(entries) == 1 or min(entries) > SORTED_MAX

@@ -28,8 +28,7 @@ from velocity.py.config.access import Role
 from velocity.py.console import queries
 from velocity.py.console.descriptions import describe_collection
 from velocity.py.console.history import RANGES
-from velocity.py.console.request import Request
-from velocity.py.console.responses import Response, error_response, json_response
+from velocity.py.console.http import Request, Response, error_response, json_response
 from velocity.py.console.subject import Access, Subject
 from velocity.py.formats.errors import InputError
 from velocity.py.monitoring.queues import describe_queues

@@ -23,12 +23,9 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
 from velocity.py.config.settings import Config
-from velocity.py.console.assets import asset
 from velocity.py.console.certificate import Certificate
 from velocity.py.console.connections import Connections, HeaderReader, QuerySlots
-from velocity.py.console.probes import PROBES, probe
-from velocity.py.console.request import Request
-from velocity.py.console.responses import Response, error_response
+from velocity.py.console.http import PROBES, Request, Response, asset, error_response, probe
 from velocity.py.console.routes import QUERIES, ROUTES, exposition, respond
 from velocity.py.console.sampler import Sampler
 from velocity.py.console.sources import Source

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from velocity._core.suggestions import did_you_mean
+
 
 class InputError(Exception):
     """Invalid input. The message is one line."""
@@ -9,3 +13,12 @@ class InputError(Exception):
 
 class CorruptInputError(InputError):
     """Invalid input after which the rest of the file cannot be read."""
+
+
+def not_found(kind: str, name: str, available: Sequence[object]) -> InputError:
+    """Return the error for a missing sheet, table or list, with the nearest name or all names."""
+    if not available:
+        return InputError(f"{kind} {name!r} not found: there are no {kind}s to import")
+    suggestion = did_you_mean(name, map(str, available))
+    listing = f". Available {kind}s: {', '.join(map(repr, available))}"
+    return InputError(f"{kind} {name!r} not found{suggestion or listing}")

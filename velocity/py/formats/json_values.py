@@ -12,13 +12,12 @@ from itertools import count
 from typing import Any
 
 from velocity.py.formats.conversion import duplicate_field, is_rounded
-from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.errors import CorruptInputError, InputError, not_found
 from velocity.py.formats.json_text import is_out_of_float_range
 from velocity.py.formats.limits import TABLE_ADVICE, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.stored_size import LARGE, JsonSize
 from velocity.py.formats.streams import Text
-from velocity.py.formats.tables import not_found
 
 VALUE_MAX = 1 << 27  # characters per value: enough for a 16 MiB document in any notation
 

@@ -33,7 +33,6 @@ from velocity.py.formats.streams import (
     strip_code_fence,
     temporary_copy,
 )
-from velocity.py.formats.unsupported import reject_unsupported
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
 
@@ -46,6 +45,15 @@ _MAGIC = {
 _ZIP = b"PK\x03\x04"
 _CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even without rows
 _NAMED = ("yaml", "csv", "tsv", "bson")  # the extension is more reliable than the first bytes
+
+_UNSUPPORTED = {
+    b"\xd0\xcf\x11\xe0": "a legacy Excel or Word file. Save the sheet as .xlsx or CSV",
+    b"\x6d\xe2\x99\x81": "a mongodump archive. Dump without --archive and import a .bson file",
+    b"\x89PNG": "a PNG image",
+    b"%PDF": "a PDF. Export the data from its original source instead",
+}
+_TAR = (b"ustar\0", b"ustar  \0")
+_HTML = (b"<!doctype html", b"<html", b"<table")
 
 
 class Source(NamedTuple):
@@ -65,7 +73,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
     content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
-    reject_unsupported(start, not options.format and not options.encoding)
+    _reject_unsupported(start, not options.format and not options.encoding)
     format = options.format or _format(start, path)
     if format in _CONTAINERS and not start:
         raise InputError(f"the {format} file is empty")
@@ -175,3 +183,20 @@ def _format(start: bytes, path: str) -> str:
     if text[:1] not in ("", "{", "[") and separates(text):
         return "csv"
     return "json"
+
+
+def _reject_unsupported(start: bytes, guessed: bool) -> None:
+    """Raise InputError if `start`, the first bytes, belong to an unsupported file type.
+
+    HTML is rejected only if `guessed`: the user specified neither format nor encoding.
+    """
+    for magic, what in _UNSUPPORTED.items():
+        if start.startswith(magic):
+            raise InputError(f"cannot import {what}")
+    if start.startswith(_TAR, 257):
+        raise InputError("tar archives are not supported. Extract the file first")
+    if guessed and start.lstrip(b"\xef\xbb\xbf \t\r\n").lower().startswith(_HTML):
+        raise InputError(
+            "cannot import a web page (HTML). Download the data file again, or open the page in a "
+            "spreadsheet program and save it as CSV"
+        )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import IO, Any
 
-from velocity.py.formats import bson_files, yaml_writer
+from velocity.py.formats import bson_files, yaml_files
 from velocity.py.formats.arrow import writer as columnar_writer
 from velocity.py.formats.csv import writer as csv_writer
 from velocity.py.formats.excel import writer as excel_writer
@@ -26,7 +26,7 @@ def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None
     elif format == "bson":
         bson_files.write(file, selections[0])
     elif format == "yaml":
-        yaml_writer.write(file, selections[0])
+        yaml_files.write(file, selections[0])
     elif format == "xlsx":
         excel_writer.write(file, selections)
     else:

@@ -18,8 +18,8 @@ from velocity.py.formats.errors import InputError
 from velocity.py.formats.excel.workbooks import Workbook, reporting_corruption
 from velocity.py.formats.excel.writer import titles
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.sqlite import staged
 from velocity.py.formats.sqlite_tables import replace_tables
-from velocity.py.formats.sqlite_writer import staged
 from velocity.py.formats.streams import open_stream, seekable
 from velocity.py.runtime.files import retry_interrupted, sync_file
 

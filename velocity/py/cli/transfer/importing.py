@@ -42,7 +42,6 @@ from velocity.py.formats.arrow.parquet_folders import parts_of
 from velocity.py.formats.csv.reader import Delimited, Run
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.json_text import WRAPPERS, Wrappers, from_plain, parse_time
-from velocity.py.formats.nested_lists import lists_in
 from velocity.py.formats.options import ReadOptions, types_option
 from velocity.py.formats.readers import Source, read, read_folder
 from velocity.py.formats.streams import open_stream
@@ -330,7 +329,7 @@ def _missing_id_field(name: str, fields: dict[str, Any]) -> str:
     if suggestion := did_you_mean(name, fields):
         return message + suggestion
     message += f". The document's fields are: {_field_list(fields) or 'none'}"
-    if lists := lists_in(fields):
+    if lists := _lists_in(fields):
         message += f". Use --table {lists[0]} to import that list"
     return message
 
@@ -352,3 +351,12 @@ def _expiry(expires: Any) -> int:
 def _fields(plain: dict[str, Any], wrappers: Wrappers) -> dict[str, Any]:
     """Unwrap a document's values. The document itself is never a wrapper."""
     return {name: from_plain(value, wrappers) for name, value in plain.items()}
+
+
+def _lists_in(fields: dict[Any, Any]) -> list[Any]:
+    """Return the names of the fields that look like lists of documents."""
+    return [
+        name
+        for name, value in fields.items()
+        if isinstance(value, list) and value and isinstance(value[0], dict)
+    ]

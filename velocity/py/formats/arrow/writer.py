@@ -6,8 +6,7 @@ from datetime import datetime
 from itertools import islice
 from typing import IO, Any
 
-from velocity.py.formats.selection import Selection, Table
-from velocity.py.formats.shapes import Shape
+from velocity.py.formats.selection import Selection, Shape, Table
 from velocity.py.formats.streams import missing_library
 from velocity.py.formats.tabular.cells import text_of
 

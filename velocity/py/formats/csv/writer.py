@@ -10,9 +10,9 @@ from datetime import datetime
 from typing import IO, Any
 
 from velocity.py.formats.csv.blocks import block_of
+from velocity.py.formats.csv.dialect import writer
 from velocity.py.formats.csv.inference import Column, decide_all
 from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
-from velocity.py.formats.csv_rows import writer
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.selection import Selection, Table

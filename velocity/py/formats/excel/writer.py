@@ -18,8 +18,7 @@ from velocity.py.formats.excel.workbooks import (
     ROWS_MAX,
     expands_too_much,
 )
-from velocity.py.formats.selection import Selection, Table
-from velocity.py.formats.shapes import EXACT_MAX
+from velocity.py.formats.selection import EXACT_MAX, Selection, Table
 from velocity.py.formats.streams import missing_library
 from velocity.py.formats.tabular.cells import text_of
 
