@@ -13,8 +13,8 @@ import velocity
 from support.mongodb import TIMEOUT, new_servers
 from support.waiting import eventually
 from velocity.py.cli import main
-from velocity.py.mongodb.catalog import ABANDONED, CATALOG
-from velocity.py.mongodb.statistics import COUNTED_MAX
+from velocity.py.mongodb.definitions.catalog import ABANDONED, CATALOG
+from velocity.py.mongodb.maintenance.statistics import COUNTED_MAX
 
 
 def scraped(db):

@@ -16,7 +16,7 @@ from pymongo.errors import OperationFailure
 import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import DEADLINE, eventually
-from velocity.py.mongodb import backup, replay
+from velocity.py.mongodb.maintenance import backup, replay
 
 ACCOUNTS = 20
 

@@ -17,7 +17,7 @@ from velocity.py.colonyos import RUNNING, ColonyOSAdapter, WorkflowSpec
 from velocity.py.colonyos.processes.candidates import QUEUE_ORDER, candidates
 from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.pieces import PIECE
-from velocity.py.mongodb import catalog
+from velocity.py.mongodb.definitions import catalog
 
 
 @pytest.fixture(scope="module")

@@ -22,8 +22,8 @@ from velocity import (
     SchemaError,
     UniqueError,
 )
-from velocity.py.mongodb import catalog, ddl
-from velocity.py.mongodb.catalog import CATALOG
+from velocity.py.mongodb.definitions import catalog, ddl
+from velocity.py.mongodb.definitions.catalog import CATALOG
 
 STRICT = Schema().add_field("n", "int").add_field("tag", "string", default="new")
 

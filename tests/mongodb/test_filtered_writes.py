@@ -11,7 +11,9 @@ import pytest
 import velocity
 from support.interleaving import after
 from support.mongodb import TIMEOUT
-from velocity.py.mongodb import commit, matches, transactions
+from velocity.py.mongodb import matches
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.writes import commit
 
 WAITING = {"state": "waiting"}
 CALLS = {

@@ -13,7 +13,7 @@ from support.models.language_edges import CASES, OPERATORS, VALUES, WANTED, answ
 from support.models.language_pipelines import PIPELINES, as_bag
 from support.models.query_cases import INDEXES, QueryCases, answers, check
 from support.mongodb import TIMEOUT, new_database
-from velocity.py.mongodb.filters import translate_filter
+from velocity.py.mongodb.reads.filters import translate_filter
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from support.mongodb_relay import Fault, Relay, named, nth
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
 from velocity.py.api import bulk
-from velocity.py.mongodb import catalog, ddl
+from velocity.py.mongodb.definitions import catalog, ddl
 
 INC = {"$inc": {"n": 10}}
 INITIAL = {"a": {"n": 1}, "b": {"n": 2}, "c": {"n": 3}}

@@ -13,8 +13,8 @@ from support.random_queries import RandomQueries
 from support.seeds import SEED
 from velocity import QueryError, SchemaError
 from velocity.py.language.expressions.sort import sort_key
-from velocity.py.mongodb import groups
-from velocity.py.mongodb.filters import translate_filter
+from velocity.py.mongodb.reads import groups
+from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.values.ordering import order_key
 
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "200"))

@@ -18,8 +18,9 @@ from support.stale_writes import WRITES, rename_at_each_step
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import NotFoundError
-from velocity.py.mongodb import catalog, single
-from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.definitions import catalog
+from velocity.py.mongodb.writes import single
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ from pymongo import monitoring
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
-from velocity.py.mongodb import catalog
+from velocity.py.mongodb.definitions import catalog
 
 AT = datetime(2024, 2, 29, 12, 0, 0, 123457, timezone(timedelta(hours=5, minutes=45)))
 SCHEMA = {

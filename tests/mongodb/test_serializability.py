@@ -16,8 +16,9 @@ from support.mongodb import TIMEOUT, new_database
 from support.threads import run_threads
 from support.waiting import after_expiry, attempts
 from velocity import ConflictError
-from velocity.py.mongodb import commit, searches
-from velocity.py.mongodb.catalog import Catalog
+from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.reads import searches
+from velocity.py.mongodb.writes import commit
 
 
 @pytest.fixture(scope="module")

@@ -10,8 +10,8 @@ from pymongo.errors import OperationFailure
 import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import eventually
-from velocity.py.mongodb import queries, snapshots
-from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.reads import queries, snapshots
 
 COUNT, BATCH = 200, 10
 IDS = [f"{n:03}" for n in range(COUNT)]

@@ -4,8 +4,8 @@ import pytest
 
 from velocity import QueryTimeoutError
 from velocity._core.limits import within
-from velocity.py.mongodb import cursors
-from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.reads import cursors
 
 
 def test_a_query_carries_the_time_that_is_left(db, monkeypatch):

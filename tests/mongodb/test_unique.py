@@ -13,8 +13,8 @@ from support.threads import run_threads
 from support.waiting import after_expiry
 from velocity import Schema, UniqueError
 from velocity.py.mongodb.backend import MongoBackend
-from velocity.py.mongodb.catalog import Catalog
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage import definitions
 
 RACERS = 4

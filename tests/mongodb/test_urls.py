@@ -11,7 +11,7 @@ import pytest
 import velocity
 from support.mongodb import everything_in
 from velocity import ConfigError, TLSConfig
-from velocity.py.mongodb.url import parse
+from velocity.py.mongodb.client.url import parse
 
 SEPARATORS = [*"@:/?#&;=%,[]+ .\\\n\0é", "%2", "%40", "://", ":1/", "?appName=", "&tls=", "@h/d?"]
 

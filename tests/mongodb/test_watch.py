@@ -17,7 +17,7 @@ from support.mongodb import TIMEOUT
 from support.store import contents
 from support.waiting import DEADLINE, eventually, run_async, waitpid
 from support.watching import drain, places, plain, replay
-from velocity.py.mongodb.sequences import RANKS
+from velocity.py.mongodb.streams.sequences import RANKS
 
 IDS = [f"u{n}" for n in range(16)]  # both shards have some
 

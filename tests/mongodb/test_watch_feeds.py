@@ -11,7 +11,7 @@ import pytest
 import velocity
 from support.waiting import DEADLINE, eventually, join
 from support.watching import drain, places, take
-from velocity.py.mongodb import feeds, subscription
+from velocity.py.mongodb.streams import feeds, subscription
 
 
 def cursors(db):

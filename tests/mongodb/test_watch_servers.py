@@ -10,8 +10,8 @@ from examples.sharded.servers import HOST, set_address
 from support.mongodb import new_database, new_servers
 from support.waiting import DEADLINE, eventually
 from support.watching import drain, plain, take
-from velocity.py.mongodb import clock
-from velocity.py.mongodb.sequences import RANKS, tick_of
+from velocity.py.mongodb.streams import clock
+from velocity.py.mongodb.streams.sequences import RANKS, tick_of
 
 
 @pytest.fixture(scope="module")

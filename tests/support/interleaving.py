@@ -11,9 +11,9 @@ import pytest
 import velocity
 from support.mongodb import TIMEOUT
 from support.processes.children import run_in_fork
-from velocity.py.mongodb import transactions
-from velocity.py.mongodb.catalog import CATALOG
-from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.definitions.catalog import CATALOG
 
 CHANGING = {
     *("insert", "update", "delete", "findAndModify"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from unittest import mock
 
-from velocity.py.mongodb.commands import Commands
+from velocity.py.mongodb.client.commands import Commands
 
 
 @contextlib.contextmanager

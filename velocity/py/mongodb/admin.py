@@ -7,7 +7,8 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.backup.create import BackupReport, Progress
-from velocity.py.mongodb import backup, health, slow_queries, statistics
+from velocity.py.mongodb.maintenance import backup, health, statistics
+from velocity.py.mongodb.reads import slow_queries
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
 from velocity.py.records.results import Health, Level, Stats

@@ -19,17 +19,20 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import commit, ddl, holders, loading, transactions
+from velocity.py.mongodb import loading
 from velocity.py.mongodb.admin import MongoAdmin
-from velocity.py.mongodb.catalog import Catalog, dropped
-from velocity.py.mongodb.connection import Connection
-from velocity.py.mongodb.definition import identity, indexes_of
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.definitions import ddl
+from velocity.py.mongodb.definitions.catalog import Catalog, dropped
+from velocity.py.mongodb.definitions.definition import identity, indexes_of
 from velocity.py.mongodb.handle import MongoCollection
-from velocity.py.mongodb.rules import RulesCache
-from velocity.py.mongodb.searches import Searches
-from velocity.py.mongodb.source import Source
-from velocity.py.mongodb.unique import UniqueKeys
-from velocity.py.mongodb.watch import Watches
+from velocity.py.mongodb.reads.searches import Searches
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.streams.watch import Watches
+from velocity.py.mongodb.writes import commit, holders
+from velocity.py.mongodb.writes.rules import RulesCache
+from velocity.py.mongodb.writes.unique import UniqueKeys
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema

@@ -15,12 +15,18 @@ from velocity.py.api.methods import intercepted
 from velocity.py.api.queue.store import JobStore
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import claims, matches
-from velocity.py.mongodb.edits import Unsuitable
-from velocity.py.mongodb.errors import BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb import matches
+from velocity.py.mongodb.client.errors import (
+    BAD_VALUE,
+    DUPLICATE_KEY,
+    VALIDATION_FAILED,
+    RejectedError,
+)
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue import MongoJobStore
-from velocity.py.mongodb.single import SingleWrites
+from velocity.py.mongodb.writes import claims
+from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.mongodb.writes.single import SingleWrites
 from velocity.py.records.results import CASRequest
 
 T = TypeVar("T")

@@ -12,10 +12,10 @@ from pymongo import ReplaceOne
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity.py.api.collection import Collection
-from velocity.py.mongodb import transactions
-from velocity.py.mongodb.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.layout import encode_record
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage import loading
 from velocity.py.storage.pending import PENDING
 from velocity.py.storage.primitives import Record

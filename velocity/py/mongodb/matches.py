@@ -20,9 +20,10 @@ from velocity._core.filter import Filter
 from velocity.py.api.backend import Op
 from velocity.py.api.filtered_writes import FilteredWrite
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.mongodb import commit, holders, transactions
+from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.querying import QueryingCollection
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes import commit, holders
 from velocity.py.storage import writes
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.reads import live

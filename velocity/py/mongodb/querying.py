@@ -13,12 +13,12 @@ from velocity._core.engine import make_documents
 from velocity.py.language.aggregate.simple_group import SimpleGroup
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb import groups, slow_queries, snapshots
-from velocity.py.mongodb.explain import explain
 from velocity.py.mongodb.layout import id_range
-from velocity.py.mongodb.queries import Query
-from velocity.py.mongodb.searches import Count, Find, Searches
-from velocity.py.mongodb.source import Source
+from velocity.py.mongodb.reads import groups, slow_queries, snapshots
+from velocity.py.mongodb.reads.explain import explain
+from velocity.py.mongodb.reads.queries import Query
+from velocity.py.mongodb.reads.searches import Count, Find, Searches
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.primitives import Record
 from velocity.py.values.equality import copied

@@ -11,7 +11,7 @@ from velocity._core.errors import UnavailableError
 from velocity.py.api.collection import Collection
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.store import JobStore, when_due
-from velocity.py.mongodb.connection import Connection
+from velocity.py.mongodb.client.connection import Connection
 
 SAMPLE_LIFETIME = 10 * SECOND
 RESOLUTION = SECOND // 1000  # of the server's time

@@ -1,0 +1,1 @@
+"""The connection to MongoDB: its driver, time limits, errors and transactions."""

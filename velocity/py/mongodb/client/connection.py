@@ -1,0 +1,239 @@
+"""Connection: the driver in this process, and the time limit and errors of each call."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+import weakref
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from typing import Any
+
+import pymongo
+from bson.errors import BSONError
+from pymongo.collection import Collection
+from pymongo.database import Database
+from pymongo.errors import PyMongoError
+from pymongo.read_concern import ReadConcern
+
+from velocity._core.engine import detect_fork
+from velocity._core.errors import (
+    ConfigError,
+    PermissionDeniedError,
+    UnavailableError,
+    VelocityError,
+    database_closed,
+)
+from velocity._core.limits import check, timeout_error
+from velocity.py.api.registry import ConnectOptions
+from velocity.py.mongodb.client import deployment, errors, privileges
+from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.client.driver import MAJORITY as MAJORITY
+from velocity.py.mongodb.client.driver import Client, Driver
+from velocity.py.mongodb.client.url import parse
+from velocity.py.mongodb.layout import Stored
+from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.runtime.shutdown import close_at_exit
+from velocity.py.runtime.threads import released_on_fork
+
+StoredCollection = Collection[Stored]
+
+# Times in seconds.
+TIMEOUT_MAX = 24 * 3600.0
+UNLIMITED = 2e6  # and above; maxTimeMS has 31 bits
+
+_NO_LIMIT = nullcontext()
+_inherited: list[Driver] = []  # a parent's; freeing one would warn that it is not closed
+
+
+class Connection:
+    """A thread-safe connection to one database. A forked child gets a client of its own."""
+
+    def __init__(self, url: str, options: ConnectOptions) -> None:
+        if options.tls is not None or options.token is not None:
+            raise ConfigError(
+                "tls and token do not apply to MongoDB. Put the settings in the URL, as in "
+                "mongodb://user:password@host/database?tls=true&tlsCAFile=ca.pem"
+            )
+        if not options.timeout:
+            raise ConfigError("timeout must be positive for MongoDB, got 0")
+        self._url = parse(url)
+        self.location, self.timeout = self._url.location, min(options.timeout, TIMEOUT_MAX)
+        self.closed = self.is_sharded = False
+        self._lock = released_on_fork(threading.RLock())
+        self._driver: Driver | None = None
+        self._reset()
+        reset_on_fork(self, Connection._reset)
+        close_at_exit(self)
+        try:
+            self.timeout = min(self.client.options.timeout or self.timeout, self.timeout)
+            self._connect()
+        except BaseException:
+            self.close()
+            raise
+
+    def _reset(self) -> None:
+        if self._driver is not None:
+            _inherited.append(self._driver)
+        self._driver, self.owner_pid = None, os.getpid()
+        self._commands = Commands()
+        self._collections: dict[tuple[str, str], StoredCollection] = {}
+        self._calls: list[None] = []  # one item for each call in progress
+
+    def _connect(self) -> None:
+        client = self.client
+        deadline = time.monotonic() + min(self.timeout, client.options.server_selection_timeout)
+        deployment.await_handshakes(client, self.location, deadline)
+        try:
+            with self.call(max(deadline - time.monotonic(), deployment.POLL)):
+                hello = client.admin.command("hello")
+            self.is_sharded = deployment.is_sharded(client, self.location, hello)
+            if not self._url.has_credentials:
+                with self.call():  # requires a login if the server does, but no privilege
+                    client.admin.command("refreshSessions", [])
+        except UnavailableError as error:
+            raise deployment.unreachable(client, self.location, error) from None
+        except ValueError as error:
+            if not str(error).startswith("SASLprep"):
+                raise
+            raise ConfigError("invalid MongoDB URL: the password has invalid characters") from None
+
+    @property
+    def database(self) -> Database[Stored]:
+        detect_fork()
+        return (self._driver or self._start_driver()).database
+
+    def _start_driver(self) -> Driver:
+        with self._lock:
+            self.check_open()
+            if self._driver is None:
+                self._driver = Driver(self._url, self.timeout, self._commands)
+                weakref.finalize(self, self._driver.close_later)
+            return self._driver
+
+    @property
+    def client(self) -> Client:
+        return self.database.client
+
+    def collection(self, name: str, read_concern: str = "majority") -> StoredCollection:
+        detect_fork()
+        found = self._collections.get((name, read_concern))
+        if found is None:
+            found = self.database.get_collection(name, read_concern=ReadConcern(read_concern))
+            self._collections[name, read_concern] = found
+        return found
+
+    def command(self, command: dict[str, Any], seconds: float, admin: bool = False) -> Stored:
+        """Run a command that changes definitions, and wait until a majority has applied it."""
+        with self.call(seconds, writes=True):
+            database = self.client.admin if admin else self.database
+            reply = database.command({**command, "writeConcern": MAJORITY.document})
+            errors.check_write_concern(reply)
+            return reply
+
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> Call:
+        """Limit the time of the driver calls in a block, and translate their errors.
+
+        Args:
+            seconds: The time limit, None for the database's timeout, or `math.inf` for none. Any
+                call fails once a server that it needs is unresponsive.
+            writes: Whether the block sends a command that takes effect. If so, it must send no
+                other. Writes within a transaction do not count, but its commit does.
+        """
+        return Call(self, self.timeout if seconds is None else seconds, writes)
+
+    def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:
+        ours = errors.translated(error, attempts)
+        if isinstance(ours, errors.UnauthorizedError):
+            return self._denied(self._commands.thread.last)
+        if isinstance(ours, UnavailableError) and not attempts:
+            self.check_open()
+        return ours
+
+    def _denied(self, command: str) -> PermissionDeniedError:
+        if not self._url.has_credentials:
+            return PermissionDeniedError(
+                f"{self.location} requires authentication. Put the credentials in the URL, as in "
+                "mongodb://user:password@host/database?authSource=admin"
+            )
+        actions = privileges.actions_of(command)
+        lacking: list[str] = []
+        if len(actions) > 1:
+            with suppress(PyMongoError), pymongo.timeout(self.timeout):
+                status = self.client.admin.command("connectionStatus", showPrivileges=True)
+                lacking = privileges.missing(actions, status, self.database.name)
+        return privileges.denied(lacking or actions, self.database.name)
+
+    def check_open(self) -> None:
+        if self.closed:
+            raise database_closed()
+
+    def close(self) -> None:
+        """Reject new calls. Those in progress can finish or abort, and the last one disconnects."""
+        detect_fork()
+        with self._lock:
+            self.closed = True
+        if self._driver is not None and not self._calls:
+            self._driver.close()
+
+
+@contextmanager
+def within_limit(call: AbstractContextManager[object]) -> Iterator[None]:
+    """Enter a call whose time limit is the rest of a method's `timeout` argument."""
+    check()
+    try:
+        with call:
+            yield
+    except UnavailableError as error:
+        if getattr(error.__cause__, "timeout", False):
+            raise timeout_error() from error.__cause__
+        raise
+
+
+class Call:
+    """The block of `Connection.call`. It is a class because generators cost much more CPU time."""
+
+    def __init__(self, connection: Connection, seconds: float, writes: bool) -> None:
+        self._connection, self._writes = connection, writes
+        self._is_patient = seconds > connection.timeout
+        self._limit = pymongo.timeout(seconds) if seconds < UNLIMITED else _NO_LIMIT
+
+    def __enter__(self) -> None:
+        detect_fork()
+        connection = self._connection
+        self._calls, self._thread = calls, thread = connection._calls, connection._commands.thread
+        self._before = thread.sent, thread.refused, thread.is_patient
+        calls.append(None)
+        if connection.closed:
+            self._end()
+            connection.check_open()
+        thread.is_patient = self._is_patient
+        self._limit.__enter__()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            self._limit.__exit__(None, None, None)
+            if error is not None:
+                self._fail(error)
+        finally:
+            self._end()
+
+    def _fail(self, error: BaseException) -> None:
+        """Raise our error in place of the driver's."""
+        if not isinstance(error, (PyMongoError, BSONError)):
+            return
+        connection, thread, (sent, refused, _) = self._connection, self._thread, self._before
+        # A router may have made attempts of its own before the one that was refused.
+        attempts = thread.sent - sent - (0 if connection.is_sharded else thread.refused - refused)
+        ours = connection._translated(error, attempts if self._writes else 0)
+        if isinstance(ours, PermissionDeniedError):
+            error.args = ()  # the server's message quotes the command and its documents
+            raise ours from None
+        raise ours from error
+
+    def _end(self) -> None:
+        self._thread.is_patient = self._before[2]
+        self._calls.pop()
+        if self._connection.closed:
+            self._connection.close()

@@ -1,0 +1,158 @@
+"""Driver: pymongo's client in one process, and the thread that supervises it.
+
+A call without a time limit must still end if a server is unresponsive. The driver's heartbeats
+cover the servers that it is connected to. But a router waits for an unresponsive shard for ever, so
+the thread probes the shards of each overdue command, and kills the command if they do not respond.
+"""
+
+from __future__ import annotations
+
+import os
+import queue
+import threading
+import time
+from contextlib import suppress
+from typing import Any
+
+import pymongo
+from bson import CodecOptions
+from pymongo.errors import PyMongoError
+from pymongo.server_description import ServerDescription
+from pymongo.write_concern import WriteConcern
+
+from velocity._core.errors import ConfigError, UnavailableError
+from velocity.py.mongodb.client import errors
+from velocity.py.mongodb.client.commands import Commands, Running
+from velocity.py.mongodb.client.url import Url
+from velocity.py.mongodb.layout import Stored
+
+Client = pymongo.MongoClient[Stored]
+
+MAJORITY = WriteConcern("majority")
+
+# Times in seconds.
+HEARTBEAT_MIN, HEARTBEAT_MAX = 0.5, 10.0  # the driver's minimum and its default
+CLOSE_TIMEOUT = 1.0  # for ending the sessions, which the server also does after 30 minutes
+
+
+class _Pin(threading.local):
+    """Directs the commands of a thread to one router."""
+
+    address: object = None
+
+    def __call__(self, servers: list[ServerDescription]) -> list[ServerDescription]:
+        address = self.address
+        return servers if address is None else [each for each in servers if each.address == address]
+
+
+class Driver:
+    """It connects in the background. Raises ConfigError for an invalid setting."""
+
+    def __init__(self, url: Url, timeout: float, commands: Commands) -> None:
+        self._timeout, self._commands, self._pin = timeout, commands, _Pin()
+        self._pid = os.getpid()
+        self._closing = threading.Lock()  # acquired once
+        self._stop: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self.client = self._new_client(url)
+        self.database = self.client.get_default_database(
+            codec_options=CodecOptions(), write_concern=MAJORITY
+        )
+        threading.Thread(target=self._supervise, name="velocity-mongodb", daemon=True).start()
+
+    def _new_client(self, url: Url) -> Client:
+        heartbeat = min(max(self._timeout, HEARTBEAT_MIN), HEARTBEAT_MAX)
+        settings: dict[str, Any] = {
+            "appName": "velocitydb",
+            "serverSelectionTimeoutMS": 1000 * self._timeout,
+            "connectTimeoutMS": 1000 * self._timeout,
+            "heartbeatFrequencyMS": int(1000 * heartbeat),
+            "maxPoolSize": None,  # hung calls must not keep the probes from a connection
+            **url.settings,
+        }
+        try:
+            return pymongo.MongoClient(
+                url.location,
+                connect=True,
+                event_listeners=[self._commands],
+                server_selector=self._pin,
+                **settings,
+            )
+        except (PyMongoError, ValueError, TypeError, OSError) as error:
+            reason = url.redacted(str(error))
+        # Outside the handler, so that the driver's error is not kept as the context.
+        if errors.is_dns_failure(reason):
+            raise UnavailableError(f"cannot resolve {url.location}: {reason:.300}", "not-applied")
+        if reason.startswith("Private key"):
+            reason = (
+                "cannot load tlsCertificateKeyFile. It must have a certificate and its private "
+                "key, and an encrypted key requires the correct tlsCertificateKeyFilePassword"
+            )
+        raise ConfigError(f"invalid MongoDB URL: {reason:.300}")
+
+    def close(self) -> None:
+        """Close the client, unless it belongs to the parent process."""
+        if self._pid == os.getpid() and self._closing.acquire(blocking=False):
+            self._stop.put(None)
+            with suppress(PyMongoError), pymongo.timeout(CLOSE_TIMEOUT):
+                self.client.close()
+
+    def close_later(self) -> None:
+        """Like `close`, but safe in a finalizer, which may run while the driver holds a lock."""
+        if self._pid == os.getpid():
+            self._stop.put(None)
+
+    def _supervise(self) -> None:
+        while not self._stops_within(self._timeout / 2):
+            if self.client.topology_description.topology_type_name != "ReplicaSetWithPrimary":
+                self._kill_stalled()
+        self.close()
+
+    def _stops_within(self, seconds: float) -> bool:
+        with suppress(queue.Empty):
+            self._stop.get(timeout=seconds)
+            return True
+        return False
+
+    def _kill_stalled(self) -> None:
+        responds: dict[str | None, bool] = {}
+        for thread, running in self._commands.running.copy().items():
+            if time.monotonic() - running.since < self._timeout / 2:
+                continue
+            collection = _collection_of(running)
+            if collection not in responds:
+                responds[collection] = self._shards_respond(collection)
+            if not responds[collection]:
+                self._kill(thread, running)
+
+    def _shards_respond(self, collection: str | None) -> bool:
+        """Both probes read only metadata, on each shard of the collection or of the cluster."""
+        try:
+            with pymongo.timeout(self._timeout):
+                self.database.command({"count": collection} if collection else {"dbStats": 1})
+        except PyMongoError as error:
+            return not errors.is_unavailable(error)
+        return True
+
+    def _kill(self, thread: int, running: Running) -> None:
+        """A user needs no privilege to list and kill their own operations."""
+        if self.client.options.load_balanced:
+            return  # an operation's id could be that of another operation on another router
+        session = running.event.command["lsid"]["id"]
+        pipeline: list[Stored] = [
+            {"$currentOp": {"localOps": True}},
+            {"$match": {"$or": [{"lsid.id": session}, {"command.lsid.id": session}]}},
+        ]
+        self._pin.address = running.event.connection_id
+        try:
+            with suppress(PyMongoError), pymongo.timeout(self._timeout):
+                for operation in list(self.client.admin.aggregate(pipeline)):
+                    if self._commands.running.get(thread) is running:
+                        self.client.admin.command("killOp", op=operation["opid"])
+        finally:
+            self._pin.address = None
+
+
+def _collection_of(running: Running) -> str | None:
+    command, name = running.event.command, running.event.command_name
+    target = command.get("collection" if name == "getMore" else name)
+    return target if isinstance(target, str) and not target.startswith("$cmd") else None

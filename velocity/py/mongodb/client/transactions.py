@@ -1,0 +1,112 @@
+"""Runs a function in a MongoDB transaction, and repeats it while it conflicts."""
+
+from __future__ import annotations
+
+import math
+import random
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+import pymongo
+from pymongo.client_session import ClientSession
+from pymongo.errors import PyMongoError
+from pymongo.read_concern import ReadConcern
+
+from velocity._core.errors import UnavailableError, VelocityError
+from velocity.py.mongodb.client.connection import MAJORITY, Connection
+from velocity.py.mongodb.client.errors import (
+    LIFETIME_EXCEEDED,
+    NO_SUCH_TRANSACTION,
+    WRITE_CONFLICT,
+    AbortedError,
+)
+
+# Times in seconds.
+BACKOFF_FIRST, BACKOFF_MAX = 0.002, 0.1
+ABORT_TIMEOUT_MAX = 5.0  # the server also aborts a transaction that is too old
+LIFETIME_MIN = 1.0  # the lowest transactionLifetimeLimitSeconds
+
+DOCUMENTS_PER_TIMEOUT = 500
+EXPIRIES_MAX = 2  # a failover looks like an expiry, so the first is repeated
+_GONE = LIFETIME_EXCEEDED, NO_SUCH_TRANSACTION
+
+
+def time_limit(connection: Connection, documents: int) -> float:
+    """Return the seconds that a transaction on this many documents may take."""
+    return connection.timeout * (1 + documents / DOCUMENTS_PER_TIMEOUT)
+
+
+def run(
+    connection: Connection,
+    work: Callable[[ClientSession], bool],
+    seconds: float,
+    read_concern: str = "snapshot",
+) -> bool:
+    """Commit the writes of `work` if it returns True. Return its result.
+
+    Raises UnavailableError if no attempt has committed within `seconds`.
+    """
+    deadline, backoff, expiries = time.monotonic() + seconds, BACKOFF_FIRST, 0
+    conflict = None  # explains more than the timeout that cuts the last attempt short
+    with connection.call(math.inf), connection.client.start_session() as session:
+        while True:
+            began = time.monotonic()
+            try:
+                return _attempt(connection, session, work, deadline, read_concern)
+            except UnavailableError as error:
+                if error.outcome != "not-applied":
+                    raise
+                now, is_aborted = time.monotonic(), isinstance(error, AbortedError)
+                code = getattr(error, "code", None)
+                expiries += code in _GONE and now - began >= LIFETIME_MIN
+                conflict = error if code == WRITE_CONFLICT else conflict
+                if not is_aborted or expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:
+                    raise _given_up(conflict or error, seconds, expiries) from error
+            time.sleep(random.uniform(0, backoff))
+            backoff = min(2 * backoff, BACKOFF_MAX)
+
+
+def _given_up(cause: UnavailableError, seconds: float, expiries: int) -> UnavailableError:
+    if expiries:
+        message = (
+            "MongoDB aborted the transaction, which must commit within the server's "
+            "transactionLifetimeLimitSeconds. Write fewer documents at once, or raise that limit"
+        )
+    else:
+        message = (
+            f"the write did not commit within {seconds:.3g} s, a limit that is proportional to the "
+            f"timeout of velocity.connect. {cause}"
+        )
+    return UnavailableError(message, "not-applied")
+
+
+def _attempt(
+    connection: Connection,
+    session: ClientSession,
+    work: Callable[[ClientSession], bool],
+    deadline: float,
+    read_concern: str,
+) -> bool:
+    limit = min(connection.timeout, ABORT_TIMEOUT_MAX)
+    try:
+        session.start_transaction(ReadConcern(read_concern), MAJORITY)
+        with connection.call(max(deadline - time.monotonic(), BACKOFF_FIRST)):
+            if not work(session):
+                return False
+        # A commit that is cut short has an unknown outcome, so it gets a full timeout.
+        with connection.call(max(deadline - time.monotonic(), connection.timeout), writes=True):
+            session.commit_transaction()
+        return True
+    except AbortedError:
+        raise
+    except BaseException as error:
+        # The driver cannot abort once a commit has begun, nor while an interrupted command runs.
+        if not (session.in_transaction and isinstance(error, VelocityError)):
+            with suppress(PyMongoError), pymongo.timeout(limit):
+                session.client.admin.command("killSessions", [session.session_id])
+        raise
+    finally:
+        if session.in_transaction:
+            with suppress(PyMongoError), pymongo.timeout(limit):
+                session.abort_transaction()

@@ -1,0 +1,1 @@
+"""The definitions of collections, and the MongoDB collections and indexes that they imply."""

@@ -1,0 +1,151 @@
+"""Creates, alters and drops the MongoDB collections that store one of ours."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from velocity._core.errors import ConfigError, UnavailableError
+from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.client.errors import (
+    CANNOT_CREATE_INDEX,
+    INDEX_NOT_FOUND,
+    NAMESPACE_EXISTS,
+    RejectedError,
+)
+from velocity.py.mongodb.definitions.definition import (
+    INDEX_PREFIX,
+    Definition,
+    keys_name,
+    stored_index,
+)
+from velocity.py.mongodb.layout import Stored
+from velocity.py.records.index_info import IndexDefinition
+
+TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
+TOMBSTONE_ATTEMPTS = 100
+CONFLICT_PAUSE = 0.05  # seconds
+
+# The server's error codes.
+CONFLICTING_OPERATION = 117  # another client is altering the collection
+UUID_MISMATCH = 361
+
+
+def create_documents(connection: Connection, definition: Definition) -> None:
+    options = {"changeStreamPreAndPostImages": {"enabled": True}, **_validator(definition)}
+    _run(connection, {"create": definition.stored_name, **options})
+    _prepare(connection, definition.stored_name, "_v.x", definition.sharded)
+
+
+def create_keys(connection: Connection, definition: Definition) -> None:
+    """Create the collection for the keys of unique indexes, unless it exists."""
+    _prepare(connection, keys_name(definition.stored_name), "x", definition.sharded)
+
+
+def create_indexes(
+    connection: Connection, stored_name: str, indexes: Iterable[IndexDefinition]
+) -> None:
+    """Build those of the indexes that do not exist. Raises ConfigError if there are too many."""
+    specifications = {
+        index.name: {"name": index.name, "key": index.keys}
+        | ({"partialFilterExpression": index.partial} if index.partial else {})
+        for index in filter(None, map(stored_index, indexes))
+    }
+    if not specifications:
+        return
+    command = {"createIndexes": stored_name, "indexes": list(specifications.values())}
+    try:
+        connection.command(command, math.inf)
+    except RejectedError as error:
+        if error.code != CANNOT_CREATE_INDEX or "too many indexes" not in str(error.__cause__):
+            raise
+        raise ConfigError(
+            "a collection on MongoDB must have at most 61 indexes, or 62 if it is not sharded. "
+            "Drop an index first"
+        ) from error
+
+
+def check_alterable(connection: Connection, definition: Definition) -> None:
+    """Raise PermissionDeniedError if `enforce` would."""
+    _run(connection, {"collMod": definition.stored_name})
+
+
+def enforce(connection: Connection, definition: Definition) -> None:
+    """Make the server reject the writers of earlier generations, and drop obsolete indexes."""
+    name = definition.stored_name
+    _run(connection, {"collMod": name, **_validator(definition)})
+    needed = {index.name for index in filter(None, map(stored_index, definition.indexes))}
+    with connection.call():
+        existing = [index["name"] for index in connection.collection(name).list_indexes()]
+    for index in existing:
+        if index.startswith(INDEX_PREFIX) and index not in needed:
+            _run(connection, {"dropIndexes": name, "index": index}, tolerated=INDEX_NOT_FOUND)
+
+
+def delete_keys(connection: Connection, stored_name: str, tokens: list[int]) -> None:
+    """Delete the keys of unique indexes that no longer exist."""
+    with connection.call(math.inf, writes=True):
+        connection.collection(keys_name(stored_name)).delete_many({"index": {"$in": tokens}})
+
+
+def drop(connection: Connection, stored_name: str) -> None:
+    for name in (keys_name(stored_name), stored_name):
+        _run(connection, {"drop": name})
+
+
+def replace_with_tombstone(connection: Connection, stored_name: str, catalog: str) -> None:
+    """Drop a collection, and leave a view that fails all reads and writes.
+
+    Without it, a write through an old handle would create the collection again and succeed.
+    Several clients may do this at once, so the drop specifies a UUID, which spares the view.
+    """
+    failing = [{"$limit": 1}, {"$replaceWith": "$dropped_collection"}]
+    view = {"create": stored_name, "viewOn": catalog, "pipeline": failing}
+    for _ in range(TOMBSTONE_ATTEMPTS):
+        with connection.call(max(connection.timeout, TIMEOUT_MIN)):
+            found = next(connection.database.list_collections(filter={"name": stored_name}), None)
+        if found is not None and found["type"] == "view":
+            break
+        if found is not None:
+            command = {"drop": stored_name, "collectionUUID": found["info"]["uuid"]}
+            _run(connection, command, tolerated=UUID_MISMATCH)
+        if _run(connection, view, tolerated=NAMESPACE_EXISTS):
+            break
+    else:
+        raise UnavailableError(
+            "concurrent writes keep creating the dropped collection. Stop them, and retry",
+            "unknown",
+        )
+    _run(connection, {"drop": keys_name(stored_name)})
+
+
+def _validator(definition: Definition) -> Stored:
+    return {"validator": {"_v.g": {"$gte": definition.generation}}}
+
+
+def _prepare(connection: Connection, name: str, expiry_path: str, sharded: bool) -> None:
+    index = {"name": "expiry", "key": {expiry_path: 1}, "expireAfterSeconds": 0, "sparse": True}
+    _run(connection, {"createIndexes": name, "indexes": [index]})
+    if sharded:
+        namespace = f"{connection.database.name}.{name}"
+        _run(connection, {"shardCollection": namespace, "key": {"_id": "hashed"}}, admin=True)
+
+
+def _run(
+    connection: Connection, command: dict[str, Any], tolerated: int = 0, admin: bool = False
+) -> bool:
+    """Run a command. Return False if it fails with the tolerated error code."""
+    seconds = max(connection.timeout, TIMEOUT_MIN)
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            connection.command(command, seconds, admin)
+            return True
+        except RejectedError as error:
+            if error.code == tolerated:
+                return False
+            if error.code != CONFLICTING_OPERATION or time.monotonic() > deadline:
+                raise
+        time.sleep(CONFLICT_PAUSE)

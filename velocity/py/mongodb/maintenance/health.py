@@ -1,0 +1,89 @@
+"""The health checks of a MongoDB database. Each has a time limit, and none raises an error."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError, UnavailableError
+from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.definitions.catalog import CATALOG
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.maintenance.statistics import storage_by_shard
+from velocity.py.monitoring.alerts import space_alert
+from velocity.py.records.copying import MARKER
+
+TIMEOUT_MAX = 20.0  # seconds; a router gives up on a shard, and names it, after 15
+LIFETIME, LIFETIME_MAX = "transactionLifetimeLimitSeconds", 30
+_FAILURES = ConfigError, PermissionDeniedError, StorageError, UnavailableError
+_UNFINISHED = (
+    "warning: a copy to this database is unfinished, so its data may be incomplete or outdated. "
+    "Finish `velocity copy` before using it"
+)
+
+
+def checks(connection: Connection) -> dict[str, str]:
+    """Return the results by name. The checks end at the first server that does not respond."""
+    seconds = min(connection.timeout, TIMEOUT_MAX)
+    try:
+        with connection.call(seconds):
+            connection.database.command("ping")
+    except _FAILURES as error:
+        return {"connection": f"cannot reach {connection.location}: {error}"}
+    found = {"connection": "ok"}
+    try:
+        with connection.call(seconds):
+            shards = storage_by_shard(connection)
+        found |= {"shards": "ok", "disk": _disks(shards)}
+    except PermissionDeniedError:
+        unchecked = "warning: not checked. Grant the dbStats privilege on the database"
+        found |= {"shards": unchecked, "disk": unchecked}
+    except _FAILURES as error:
+        return found | {"shards": _outage(connection, seconds, error)}
+    try:
+        with connection.call(seconds):
+            marker = connection.collection(CATALOG).find_one({"name": MARKER, "state": "live"})
+    except _FAILURES as error:
+        return found | {"storage": f"cannot read the catalog: {error}"}
+    copy = "ok" if marker is None else _UNFINISHED
+    return found | {"storage": "ok", "copy": copy, "settings": _settings(connection, seconds)}
+
+
+def _disks(shards: Mapping[str, Stored]) -> str:
+    for name, shard in sorted(shards.items()):
+        total, used = int(shard.get("fsTotalSize", 0)), int(shard.get("fsUsedSize", 0))
+        if alert := space_alert(total - used, total, name):
+            return alert
+    return "ok"
+
+
+def _outage(connection: Connection, seconds: float, error: Exception) -> str:
+    """Name the shards that have no primary, if this user may ask the router for them."""
+    with suppress(*_FAILURES), connection.call(seconds):
+        sets = connection.client.admin.command("connPoolStats").get("replicaSets", {})
+        down = [
+            f"shard {name} ({', '.join(host['addr'] for host in each['hosts'])}) has no primary"
+            for name, each in sorted(sets.items())
+            if not any(host["ok"] and host["ismaster"] for host in each["hosts"])
+        ]
+        if down:
+            return f"{', '.join(down)}. Restart its members"
+    return f"a shard is down or did not respond within {seconds:g} s: {error}"
+
+
+def _settings(connection: Connection, seconds: float) -> str:
+    if connection.is_sharded:
+        return f"ok: a router does not report {LIFETIME}. Check it on each shard"
+    try:
+        with connection.call(seconds):
+            limit = connection.client.admin.command({"getParameter": 1, LIFETIME: 1})[LIFETIME]
+    except PermissionDeniedError:
+        return f"ok: {LIFETIME} was not checked, which requires the getParameter privilege"
+    except _FAILURES as error:
+        return f"warning: cannot read {LIFETIME}: {error}"
+    if limit <= LIFETIME_MAX:
+        return "ok"
+    return (
+        f"warning: {LIFETIME} is {limit}, so a client that dies during a commit blocks writes of "
+        f"its documents for that long. Set it to {LIFETIME_MAX} or less"
+    )

@@ -1,0 +1,1 @@
+"""Reads and queries, and their translation for MongoDB."""

@@ -1,0 +1,118 @@
+"""explain: reports what MongoDB runs for a query, and what our engine finishes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from bson import json_util
+
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.definitions.definition import Definition, stored_index
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads.filters import translate_filter
+from velocity.py.mongodb.reads.queries import Query
+from velocity.py.mongodb.reads.sorts import stored_order
+
+_ID_INDEXES = ("_id_", "_id_hashed")
+_ACCESS = {
+    "index": "MongoDB reads an index",
+    "union": "MongoDB reads an index for each alternative",
+    "intersection": "MongoDB intersects indexes",
+    "id": "MongoDB selects documents by id",
+    "scan": "MongoDB scans the collection",
+}
+
+
+def explain(query: Query) -> dict[str, Any]:
+    """Run a query, and then let MongoDB explain its part. The report has only JSON values."""
+    exact = query.translation.exact
+    if query.order or query.skip or query.limit is not None:
+        returned, received = len(query.find()), query.received
+    else:  # the matches need not be transferred or kept
+        returned = query.count()
+        received = returned if exact else query.received
+    request = query.request
+    reply = _explained(query)
+    statistics, winner = reply["executionStats"], reply["queryPlanner"]["winningPlan"]
+    shards = winner.get("shards") or [{"winningPlan": winner}]
+    stages = [stage for shard in shards for stage in _stages(shard["winningPlan"])]
+    kinds = list(dict.fromkeys(stage["stage"] for stage in stages))
+    scans = [stage for stage in stages if stage.get("indexName") not in (None, *_ID_INDEXES)]
+    names = _index_names(query.source.definition)
+    plan = _plan(query, kinds, bool(scans))
+    remaining = [name for name, each in query.filter.items() if not _is_exact(name, each)]
+    merged = [len(stage["inputStages"]) for stage in stages if stage["stage"] == "SORT_MERGE"]
+    finishes = " and ".join(["filters"] * (not exact) + ["sorts"] * query.sorts)
+    return {
+        "collection": query.source.definition.name,
+        "plan": plan,
+        "index": list(dict.fromkeys(names.get(s["indexName"], s["indexName"]) for s in scans)),
+        "reverse": any(stage.get("direction") == "backward" for stage in stages),
+        "order": None if not query.order else "sort" if query.sorts or "SORT" in kinds else "index",
+        "merged": max(merged, default=0),
+        "covered": exact and plan != "scan" and all(map(_checks_only_expiry, stages)),
+        "keys_examined": int(statistics["totalKeysExamined"]),
+        "documents_examined": int(statistics["totalDocsExamined"]),
+        "returned": returned,
+        "why": _ACCESS[plan] + (f", and VelocityDB {finishes} the result" if finishes else ""),
+        "mongodb": {
+            "filter": json.loads(json_util.dumps(query.translation.query)),
+            "sort": [list(key) for key in stored_order(request.order)],
+            "skip": request.skip,
+            "limit": request.limit,
+            "stages": kinds,
+            "shards": [shard["shardName"] for shard in shards if "shardName" in shard],
+            "returned": received,
+        },
+        "engine": {
+            "filter": [] if exact else [str(name) for name in remaining or query.filter],
+            "sort": [[path, int(direction)] for path, direction in query.order if query.sorts],
+            "skip": query.skip - request.skip,
+            "limit": query.limit if request.limit is None else None,
+        },
+    }
+
+
+def _explained(query: Query) -> Stored:
+    source, request = query.source, query.request
+    command: Stored = {"find": source.definition.stored_name, "filter": query.stored_filter}
+    command |= {"sort": dict(stored_order(request.order)), "skip": request.skip}
+    command["allowDiskUse"] = True
+    if query.limit is not None:  # our engine may have stopped the cursor
+        command["limit"] = request.limit or query.received + 1
+    with source.query():
+        return source.connection.database.command("explain", command, verbosity="executionStats")
+
+
+def _stages(plan: Stored) -> Iterator[Stored]:
+    """Yield the stages of a plan, each after its inputs."""
+    plan = plan.get("queryPlan", plan)
+    for each in [plan["inputStage"]] if "inputStage" in plan else plan.get("inputStages", ()):
+        yield from _stages(each)
+    if "stage" in plan:  # MongoDB truncates a large plan
+        yield plan
+
+
+def _plan(query: Query, kinds: list[str], uses_index: bool) -> str:
+    if not uses_index:  # the index of ids also provides the order of a scan
+        return "id" if ID in query.translation.query and "COLLSCAN" not in kinds else "scan"
+    if "AND_SORTED" in kinds or "AND_HASH" in kinds:
+        return "intersection"
+    is_union = "OR" in kinds or ("SORT_MERGE" in kinds and "$or" in query.translation.query)
+    return "union" if is_union else "index"
+
+
+def _index_names(definition: Definition) -> dict[str, str]:
+    """Return the names of our indexes by those of MongoDB's."""
+    pairs = ((stored_index(index), index.name) for index in reversed(definition.indexes))
+    return {stored.name: name for stored, name in pairs if stored is not None}
+
+
+def _is_exact(name: str, condition: Any) -> bool:
+    return translate_filter({name: condition}).exact
+
+
+def _checks_only_expiry(stage: Stored) -> bool:
+    return set(stage.get("filter", ())) <= {"_v.e"}

@@ -1,0 +1,294 @@
+"""Translates filters and sorts, as far as MongoDB evaluates them as our engine does.
+
+Each operator in a query is written by this module. A user's value is only ever an operand, and
+names that start with `$` are escaped, so neither can become an operator.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
+from itertools import permutations, product
+from typing import Any, NamedTuple
+
+import bson
+from bson import Regex
+
+from velocity._core.engine import make_documents
+from velocity._core.filter_arguments import (
+    mod_argument,
+    operators_in,
+    pattern_in,
+    pattern_parts,
+    size_argument,
+    type_bits,
+)
+from velocity._core.foreign import plain
+from velocity.py.language.arguments import BRANCHES, Sort
+from velocity.py.mongodb.layout import Stored, encode_name, encode_path, encode_value, has_position
+from velocity.py.mongodb.reads.patterns import translate_pattern
+
+# Conditions beyond these limits are left to our engine, whose own limits are higher than MongoDB's.
+DEPTH_MAX = 20  # levels of operators, and of lists and objects in a value
+SIZE_MAX = 4 << 20  # bytes of BSON in a query
+SPELLINGS_MAX = 24  # orders of the fields in a value
+
+_SCALARS = frozenset({type(None), bool, int, float, str, bytes, datetime})
+_STORED_TYPES = {
+    "null": ["null"], "bool": ["bool"], "int": ["int", "long"], "float": ["double"],
+    "time": ["timestamp"], "bytes": ["binData"], "string": ["string"], "array": ["array"],
+    "object": ["object"],
+}  # fmt: skip
+
+
+class Translation(NamedTuple):
+    """A MongoDB query that matches at least what a filter does, and whether it matches no more."""
+
+    query: Stored
+    exact: bool
+
+
+def translate_filter(filter: Mapping[str, Any]) -> Translation:
+    """Translate a filter that our engine has accepted."""
+    parts, room = [], SIZE_MAX
+    for part in _conditions(plain(filter), 0, False):
+        size = len(bson.encode(part.query))
+        if size <= room:
+            room -= size
+            parts.append(part)
+        else:
+            parts.append(_untranslated())
+    return _all_of(parts)
+
+
+def translate_sort(order: Sort) -> list[tuple[str, int]] | None:
+    """Return MongoDB's form of an order, or None if it has none.
+
+    The two agree on documents whose keys are neither bytes, objects nor lists.
+    """
+    if sortable_prefix(order) != order:
+        return None
+    return [(encode_path(path), direction) for path, direction in order]
+
+
+def sortable_prefix(order: Sort) -> Sort:
+    """Return the leading keys by which MongoDB puts no document later than our engine does.
+
+    For two paths into one list, MongoDB takes both keys from the same element, and we do not.
+    """
+    fields = set()
+    for at, (path, _) in enumerate(order):
+        field, _, rest = path.partition(".")
+        if field in fields or has_position(rest):
+            return order[:at]
+        fields.add(field)
+    return order
+
+
+def _untranslated() -> Translation:
+    return Translation({}, False)
+
+
+# --- conditions on documents ---
+
+
+def _conditions(filter: Mapping[str, Any], depth: int, in_element: bool) -> list[Translation]:
+    """Translate the conditions on a document, or on an element of a list. All must hold."""
+    if depth > DEPTH_MAX:
+        return [_untranslated()]
+    parts = []
+    for name, condition in filter.items():
+        if name == "$and":
+            parts += [part for each in condition for part in _conditions(each, depth, in_element)]
+        elif name in BRANCHES:
+            branches = [_all_of(_conditions(each, depth + 1, in_element)) for each in condition]
+            parts.append(_any_of(branches) if name == "$or" else _none_of(branches))
+        elif not name.startswith("$"):
+            parts.append(_field(name, condition, depth, in_element))
+        elif name != "$comment":
+            parts.append(_untranslated())
+    return parts
+
+
+def _all_of(parts: Sequence[Translation]) -> Translation:
+    query: Stored = {}
+    for part in parts:
+        if query.keys().isdisjoint(part.query):
+            query.update(part.query)
+        else:
+            query.setdefault("$and", []).append(part.query)
+    return Translation(query, all(part.exact for part in parts))
+
+
+def _any_of(branches: Sequence[Translation]) -> Translation:
+    queries = [branch.query for branch in branches]
+    return Translation({"$or": queries} if all(queries) else {}, all(b.exact for b in branches))
+
+
+def _none_of(branches: Sequence[Translation]) -> Translation:
+    queries = [branch.query for branch in branches if branch.exact]
+    return Translation({"$nor": queries} if queries else {}, len(queries) == len(branches))
+
+
+def _field(path: str, condition: Any, depth: int, in_element: bool) -> Translation:
+    if has_position(path if in_element else path.partition(".")[2]):
+        return _untranslated()
+    operators, exact = _operators(condition, depth)
+    stored = ".".join(map(encode_name, path.split("."))) if in_element else encode_path(path)
+    return Translation({stored: operators} if operators else {}, exact)
+
+
+# --- conditions on values ---
+
+
+def _operators(condition: Any, depth: int) -> Translation:
+    """Translate a field's condition to a dict of operators, which all must hold."""
+    if isinstance(condition, re.Pattern):
+        return _regex(condition, None)
+    if not isinstance(condition, Mapping) or not operators_in(condition):
+        return _equality("$eq", condition, depth)
+    operators: Stored = {}
+    exact = True
+    for name, argument in condition.items():
+        if name == "$regex":
+            part = _regex(argument, condition.get("$options"))
+        elif name == "$options":
+            continue
+        elif name in _OPERATORS and depth <= DEPTH_MAX:
+            part = _OPERATORS[name](name, argument, depth)
+        else:
+            part = _untranslated()
+        exact = exact and part.exact and operators.keys().isdisjoint(part.query)
+        operators.update(part.query)
+    return Translation(operators, exact)
+
+
+def _equality(name: str, value: Any, depth: int) -> Translation:
+    spellings = _spellings(value)
+    if not spellings:
+        return _untranslated()
+    if len(spellings) == 1:
+        return Translation({name: spellings[0]}, True)
+    return Translation({"$in" if name == "$eq" else "$nin": spellings}, True)
+
+
+def _comparison(name: str, value: Any, depth: int) -> Translation:
+    """MongoDB orders bytes by their length first, and objects by the types of their values."""
+    if isinstance(value, (Mapping, list, tuple)) or type(value := _scalar(value)) is bytes:
+        return _untranslated()
+    return Translation({name: encode_value(value)}, True)
+
+
+def _membership(name: str, values: Iterable[Any], depth: int) -> Translation:
+    operands, exact = [], True
+    for value in values:
+        spellings, alike = _operands(value)
+        if name == "$in" and not spellings:
+            return _untranslated()
+        if name == "$in" or alike:
+            operands += spellings
+        exact = exact and alike
+    return Translation({name: operands} if operands or exact else {}, exact)
+
+
+def _all(name: str, values: Sequence[Any], depth: int) -> Translation:
+    """MongoDB accepts either values or $elemMatch conditions in the list, but not both."""
+    operands, elements, exact = [], [], True
+    for value in values:
+        if isinstance(value, Mapping) and "$elemMatch" in value:
+            query, alike = _element("$elemMatch", value["$elemMatch"], depth)
+            elements += [query] if query else []
+            exact = exact and alike and len(value) == 1
+        else:
+            spellings, alike = _operands(value)
+            operands += spellings if len(spellings) == 1 else []
+            exact = exact and alike
+    sent = operands or elements
+    exact = exact and len(sent) == len(values)
+    return Translation({name: sent} if sent or exact else {}, exact)
+
+
+def _not(name: str, condition: Any, depth: int) -> Translation:
+    operators, exact = _operators(condition, depth + 1)
+    return Translation({name: operators}, True) if exact else _untranslated()
+
+
+def _element(name: str, condition: Mapping[str, Any], depth: int) -> Translation:
+    if BRANCHES.isdisjoint(condition) and operators_in(condition):
+        query, exact = _operators(condition, depth + 1)
+    else:
+        query, exact = _all_of(_conditions(condition, depth + 1, True))
+    return Translation({name: query} if query or exact else {}, exact)
+
+
+def _regex(pattern: Any, options: Any) -> Translation:
+    found = translate_pattern(*pattern_parts(pattern, options))
+    return _untranslated() if found is None else Translation({"$regex": found.text}, found.exact)
+
+
+def _type(name: str, argument: Any, depth: int) -> Translation:
+    bits = type_bits(argument)
+    types = [each for ours, its in _STORED_TYPES.items() if type_bits(ours) & bits for each in its]
+    return Translation({name: types}, True)
+
+
+def _size(name: str, argument: Any, depth: int) -> Translation:
+    size = min(size_argument(argument), 2**31 - 1)  # MongoDB's limit, which no list reaches
+    return Translation({name: size}, True)
+
+
+_OPERATORS: dict[str, Callable[[str, Any, int], Translation]] = {
+    **dict.fromkeys(("$eq", "$ne"), _equality),
+    **dict.fromkeys(("$gt", "$gte", "$lt", "$lte"), _comparison),
+    **dict.fromkeys(("$in", "$nin"), _membership),
+    "$all": _all,
+    "$not": _not,
+    "$elemMatch": _element,
+    "$type": _type,
+    "$size": _size,
+    "$exists": lambda name, argument, _: Translation({name: bool(argument)}, True),
+    "$mod": lambda name, argument, _: Translation({name: list(mod_argument(argument))}, True),
+}
+
+
+# --- values ---
+
+
+def _operands(item: Any) -> tuple[list[Any], bool]:
+    """Return the alternatives for an item of $in or $all, and whether they match no more."""
+    pattern = None if type(item) in _SCALARS else pattern_in(item)
+    if pattern is None:
+        spellings = _spellings(item)
+        return spellings, bool(spellings)
+    found = translate_pattern(*pattern_parts(*pattern))
+    return ([], False) if found is None else ([Regex(found.text)], found.exact)
+
+
+def _spellings(value: Any, depth: int = 0) -> list[Any]:
+    """Return all stored values that equal a value, or none if there are too many.
+
+    MongoDB's equality of objects depends on the order of their fields, and ours does not.
+    """
+    if type(value) in _SCALARS or not isinstance(value, (Mapping, list, tuple)):
+        return [encode_value(_scalar(value))]
+    if depth > DEPTH_MAX:
+        return []
+    is_object = isinstance(value, Mapping)
+    members = value.values() if isinstance(value, Mapping) else value
+    items = [_spellings(each, depth + 1) for each in members]
+    orders = math.factorial(min(len(items), SPELLINGS_MAX)) if is_object else 1
+    if not 0 < orders * math.prod(map(len, items)) <= SPELLINGS_MAX:
+        return []
+    if not is_object:
+        return [list(each) for each in product(*items)]
+    names = [encode_name(name) for name in value]
+    return [dict(fields) for each in product(*items) for fields in permutations(zip(names, each))]
+
+
+def _scalar(value: Any) -> Any:
+    """Return a value as our engine stores it, such as an int for a member of an IntEnum."""
+    if type(value) in _SCALARS:
+        return value
+    return make_documents([("-", {"value": value}, 1, 0, 0, 0)])[0]["value"]

@@ -1,0 +1,62 @@
+"""The searches of a transaction, which its commit repeats to detect phantoms."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from velocity.py.language.arguments import Sort
+from velocity.py.language.expressions.sort import sort_key
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.reads import queries
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.storage.primitives import Record
+from velocity.py.storage.reads import live
+from velocity.py.values.equality import copied
+
+
+class Count(NamedTuple):
+    """A count with its result, and the seconds that it took."""
+
+    filter: Mapping[str, Any]
+    result: int
+    seconds: float
+
+    def holds(self, source: Source) -> bool:
+        return queries.count(source, self.filter) == self.result
+
+
+class Find:
+    """A query with the stamps and sort keys of its result, and the seconds that it took."""
+
+    def __init__(
+        self,
+        filter: Mapping[str, Any],
+        order: Sort,
+        skip: int,
+        limit: int | None,
+        result: Sequence[Record],
+        seconds: float,
+    ) -> None:
+        self._arguments = copied(filter), order, skip, limit
+        self._order, self.seconds = order, seconds
+        self._stamps, self._keys = _stamps(result), self._sort_keys(result)
+
+    def holds(self, source: Source) -> bool:
+        """Whether the result is still correct. MongoDB may now choose others among ties."""
+        again = queries.find(source, *self._arguments)
+        if _stamps(again) == self._stamps:
+            return True
+        if self._sort_keys(again) != self._keys:
+            return False
+        return _stamps(live(source.read(list(self._stamps)))) == self._stamps
+
+    def _sort_keys(self, records: Sequence[Record]) -> list[bytes]:
+        return [sort_key({**each.fields, ID: each.id}, self._order) for each in records]
+
+
+Searches = list[Count | Find]
+
+
+def _stamps(records: Sequence[Record]) -> dict[str, int]:
+    return {record.id: record.stamp for record in records}

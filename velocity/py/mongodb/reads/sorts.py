@@ -1,0 +1,87 @@
+"""Decides how ties are ordered, and whether MongoDB has sorted a document as our engine would."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import accumulate
+from typing import Any
+
+from velocity.py.language.arguments import Sort
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.definitions.definition import (
+    KEYS_MAX,
+    Definition,
+    StoredIndex,
+    stored_index,
+)
+from velocity.py.mongodb.layout import Stored, decode_name, encode_path
+from velocity.py.storage.primitives import Record
+
+
+def stored_order(order: Sort) -> Sort:
+    return tuple((encode_path(path), int(direction)) for path, direction in order)
+
+
+def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sort:
+    """Extend an order, so that all pages of a query arrange equal documents in the same way.
+
+    If an index provides the order, its remaining keys follow, so that it still does. Otherwise the
+    id follows.
+    """
+    if any(path == ID for path, _ in order):
+        return order
+    indexes = () if ID in query else filter(None, map(stored_index, definition.indexes))
+    choices = [each for index in indexes for each in _remaining(index, stored_order(order), query)]
+    keys = max(choices)[-1] if choices else ((ID, 1),)
+    rest = ((".".join(map(decode_name, path.split("."))), direction) for path, direction in keys)
+    return (*order, *rest)[:KEYS_MAX]
+
+
+def _remaining(index: StoredIndex, order: Sort, query: Stored) -> Iterator[tuple[int, int, Sort]]:
+    """If an index provides an order, yield its rank among others and its keys after that order."""
+    if not index.partial.keys() <= query.keys():
+        return
+    keys = list(index.keys.items())
+    first = order[0][0] if order else None
+    fixed = 0
+    while fixed < len(keys) and keys[fixed][0] != first and _is_fixed(query, keys[fixed][0]):
+        fixed += 1
+    rest = keys[fixed:]
+    if order and rest and rest[0][1] != order[0][1]:
+        rest = [(path, -direction) for path, direction in rest]
+    bounded = 2 * fixed + (bool(rest) and rest[0][0] in query) + len(index.partial)
+    if tuple(rest[: len(order)]) == order and (order or bounded):
+        yield bounded, -len(rest), tuple(rest[len(order) :])
+
+
+def _is_fixed(query: Stored, path: str) -> bool:
+    operators = query.get(path, ())
+    return "$eq" in operators or "$in" in operators
+
+
+def is_sorted_alike(record: Record, order: Sort) -> bool:
+    """Whether a document's keys are scalars other than bytes, or lists of these.
+
+    If this holds for the first documents that MongoDB returns, no later one belongs among them,
+    because the types have the same order in both engines.
+    """
+    for path, _ in order:
+        value: Any = record.id if path == ID else record.fields
+        for name in path.split("."):
+            if type(value) is list:
+                return False
+            value = value.get(name) if type(value) is dict else None
+        for key in value if type(value) is list else (value,):
+            if type(key) in (bytes, dict, list):
+                return False
+    return True
+
+
+def sorted_differently(order: Sort) -> Stored:
+    """Return a query for the documents with keys that are bytes, objects or in lists."""
+    branches: list[Stored] = []
+    for path, _ in stored_order(order):
+        *outer, whole = accumulate(path.split("."), "{}.{}".format)
+        branches += [{each: {"$type": "array"}} for each in outer]
+        branches.append({whole: {"$type": ["array", "binData", "object"]}})
+    return {"$or": branches}

@@ -1,0 +1,91 @@
+"""Source: reads the stored documents of one collection, at its consistency level."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from typing import Any, NamedTuple
+
+from pymongo.client_session import ClientSession
+
+from velocity._core.limits import check, remaining
+from velocity.py.mongodb.client.connection import Connection, StoredCollection, within_limit
+from velocity.py.mongodb.definitions.catalog import Catalog, Use
+from velocity.py.mongodb.definitions.definition import Definition, keys_name
+from velocity.py.mongodb.layout import decode_record, id_range, unexpired
+from velocity.py.storage.primitives import Record
+
+IDS_MAX = 1000  # in one query
+
+
+class Source(NamedTuple):
+    """A collection as one call sees it. With a session, it is part of that MongoDB transaction."""
+
+    connection: Connection
+    catalog: Catalog
+    definition: Definition
+    session: ClientSession | None = None
+
+    @property
+    def documents(self) -> StoredCollection:
+        """The documents, for writes and reads by id. A query gets them from snapshots.py."""
+        concern = "snapshot" if self.definition.is_strong else "majority"
+        return self.connection.collection(self.definition.stored_name, concern)
+
+    @property
+    def keys(self) -> StoredCollection:
+        return self.connection.collection(keys_name(self.definition.stored_name))
+
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> Use:
+        """Like `Connection.call`. Raises NotFoundError if the collection was dropped."""
+        if self.session is not None:
+            seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
+        return self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
+
+    def query(self) -> AbstractContextManager[object]:
+        """Like `call`, for a query. The driver sends the time that is left as maxTimeMS."""
+        check()
+        seconds = remaining()
+        if seconds is None or self.session is not None:
+            return self.call(math.inf)
+        return within_limit(self.call(seconds))
+
+    def read(self, ids: Sequence[str]) -> list[Record]:
+        """Return the records with these ids, including expired ones, in any order."""
+        if len(ids) == 1:
+            record = self.read_one(ids[0])
+            return [] if record is None else [record]
+        records: list[Record] = []
+        for at in range(0, len(ids), IDS_MAX):
+            some = ids[at : at + IDS_MAX]
+            with self.call(math.inf):
+                found = self.documents.find(
+                    {"_id": {"$in": some}}, batch_size=len(some) + 1, session=self.session
+                )
+                records += map(decode_record, found)
+        return records
+
+    def read_one(self, id: str) -> Record | None:
+        """Return a record, even if it has expired. MongoDB can linearize the read of only one."""
+        concern = "linearizable" if self.definition.is_strong else "majority"
+        with self.call():
+            documents = self.connection.collection(self.definition.stored_name, concern)
+            stored = documents.find_one({"_id": id}, session=self.session)
+        return None if stored is None else decode_record(stored)
+
+    def page(self, low: bytes, high: bytes | None, reverse: bool, limit: int) -> list[Record]:
+        """Return the first live records of an id range, as many as fit in one reply."""
+        query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
+        with self.query():
+            order = [("_id", -1 if reverse else 1)]
+            found = self.documents.find(  # a negative limit ends the cursor after one batch
+                query, sort=order, limit=-limit, batch_size=limit, session=self.session
+            )
+            return list(map(decode_record, found))
+
+    def count(self, now: int) -> int:
+        """Return the number of records that are live at a time."""
+        with self.query():
+            return self.documents.count_documents(unexpired(now), session=self.session)

@@ -1,0 +1,1 @@
+"""Change streams, and the cluster time that orders their events."""

@@ -1,0 +1,85 @@
+"""Subscription: the changes that a feed has queued for one watch."""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+
+from velocity._core.errors import NotFoundError
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.streams.changes import Change
+from velocity.py.mongodb.streams.sequences import Place
+
+BACKLOG_MAX = 4 << 20  # bytes
+
+
+class Subscription:
+    """A queue between the thread of a feed and the threads of a watch.
+
+    It has no lock, because an interrupt of the watch's thread could leave that locked.
+
+    Attributes:
+        place: All changes up to here have been queued.
+        changes: The queue. Each change comes with the total size of those before it.
+        error: Why the feed ended the subscription, until the watch raises it.
+        used: When the watch last looked for changes, by `time.monotonic`.
+        requested: When it last asked to catch up.
+        caught_up: All changes that were acknowledged before this time have been queued.
+    """
+
+    def __init__(self, source: Source, place: Place) -> None:
+        self.connection, self.place = source.connection, place
+        self.name, self.stored_name = source.definition.name, source.definition.stored_name
+        self.changes: deque[tuple[Change, int]] = deque()
+        self.error: Exception | None = None
+        self.used = time.monotonic()
+        self.requested = self.caught_up = -math.inf
+        self._catalog, self._number = source.catalog, source.definition.number
+        self._is_dropped = False
+        self._total = 0
+        self._waiters: deque[threading.Lock] = deque()
+
+    @property
+    def is_full(self) -> bool:
+        try:
+            return self._total - self.changes[0][1] >= BACKLOG_MAX
+        except IndexError:
+            return False
+
+    def is_renamed(self) -> bool:
+        """Whether the collection has another name. Unlike a drop, a rename is not in the stream."""
+        try:
+            return not self._is_dropped and self._catalog.cached(self._number).name != self.name
+        except NotFoundError:
+            self._is_dropped = True
+            return False
+
+    def offer(self, change: Change) -> None:
+        """Queue a change, unless it was queued before or belongs to another collection."""
+        if change.stored_name == self.stored_name and change.place > self.place:
+            self.changes.append((change, self._total))
+            self.place = change.place
+            self._total += change.size
+            self.wake()
+
+    def wait(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Wait for `wake` unless the condition holds. Return whether it holds."""
+        waiter = threading.Lock()
+        waiter.acquire()
+        self._waiters.append(waiter)
+        try:
+            if not condition():
+                waiter.acquire(timeout=seconds)
+        finally:
+            with suppress(ValueError, IndexError, RuntimeError):  # `wake` is removing it
+                self._waiters.remove(waiter)
+        return condition()
+
+    def wake(self) -> None:
+        while self._waiters:
+            with suppress(IndexError):
+                self._waiters.popleft().release()

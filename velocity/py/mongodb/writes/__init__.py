@@ -1,0 +1,1 @@
+"""Single writes, claims and commits, and the constraints that they check."""

@@ -1,0 +1,120 @@
+"""Claims: find_one_and_update and find_one_and_delete on single writes.
+
+On one shard, an update is one command. Across shards, MongoDB would make that command a
+transaction, whose cost grows with the number of workers. So a claim reads candidates, and writes by
+id the first that still matches. It retries only after another write has succeeded.
+
+If another write changes the document that findAndModify has chosen, MongoDB checks the query again,
+but without the conditions of a partial index that it has used. So each command either uses the
+index of ids, or repeats those conditions in its update.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import make_documents
+from velocity._core.filter import Filter
+from velocity.py.language.arguments import Sort
+from velocity.py.mongodb.definitions.definition import Definition, allowed_values
+from velocity.py.mongodb.layout import Stored, decode_record, encode_path
+from velocity.py.mongodb.reads import queries
+from velocity.py.mongodb.reads.filters import translate_filter, translate_sort
+from velocity.py.mongodb.writes import edits
+from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.mongodb.writes.rules import top_level
+from velocity.py.mongodb.writes.single import Modified, SingleWrites
+from velocity.py.storage.stage import check_sort
+
+CANDIDATES = 16  # read at once after another worker has won the first
+_ID_INDEX = "_id_"
+_SORTED_DIFFERENTLY = ["array", "binData", "object"]
+
+
+def claim(
+    writes: SingleWrites, filter: Mapping[str, Any], order: Sort, update: Any, ttl: Any
+) -> Document | None:
+    """Update the first match and return it, or return None if there is no match."""
+    query, sort = _exact_query(filter, order), translate_sort(order)
+    edit = edits.operators(writes.rules, "-", update, ttl)
+    # MongoDB writes a document that still matches, even if it is no longer the first.
+    reorders = any(top_level(path) in edits.operands(update) for path, _ in order)
+    definition = writes.source.definition
+    guards = None if definition.sharded else _partial_index_guards(definition, filter)
+    if type(filter.get("_id")) is str:
+        modified = writes.modify(query, edit, hint=_ID_INDEX)
+    elif sort is not None and not reorders and guards is not None:
+        guards += [{"$not": [edits.has_type(f"${path}", _SORTED_DIFFERENTLY)]} for path, _ in sort]
+        modified = writes.modify(query, edit.guarded(guards), sort=sort or None)
+        if modified is not None and not modified.applied:
+            modified = _claim_candidate(writes, filter, query, order, update, ttl)
+    else:
+        modified = _claim_candidate(writes, filter, query, order, update, ttl)
+    if modified is not None and not modified.applied:
+        raise Unsuitable
+    return None if modified is None else make_documents([decode_record(modified.stored)])[0]
+
+
+def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Document | None:
+    """Delete the first match and return it, or return None if there is no match."""
+    if writes.rules.definition.unique_indexes:
+        raise Unsuitable
+    while found := queries.find(writes.source, filter, order, 0, 1):
+        if writes.delete(found[0].id, found[0].stamp):
+            return make_documents(found)[0]
+    return None
+
+
+def _exact_query(filter: Mapping[str, Any], order: Sort) -> Stored:
+    Filter(filter)  # these two raise QueryError
+    check_sort(order)
+    query, exact = translate_filter(filter)
+    if not exact:
+        raise Unsuitable
+    return query
+
+
+def _partial_index_guards(definition: Definition, filter: Mapping[str, Any]) -> list[Any] | None:
+    """Return expressions that imply the conditions that a partial index could cover.
+
+    Returns None if they cannot be determined.
+    """
+    if definition.applying:  # the server may still have an index that the definition has dropped
+        return None
+    guards = []
+    for path, condition in filter.items() if definition.partial_paths else ():
+        if path.startswith("$"):
+            return None
+        if (stored := encode_path(path)) in definition.partial_paths:
+            if not (values := allowed_values(condition)):
+                return None
+            guards.append({"$in": [f"${stored}", {"$literal": values}]})
+    return guards
+
+
+def _claim_candidate(
+    writes: SingleWrites,
+    filter: Mapping[str, Any],
+    query: Stored,
+    order: Sort,
+    update: Any,
+    ttl: Any,
+) -> Modified | None:
+    """A candidate that no longer matches is skipped. One that has changed but still matches may
+    have any place in the order, so the search is repeated."""
+    limit = 1
+    while found := queries.find(writes.source, filter, order, 0, limit):
+        for record in found:
+            edit = edits.operators(writes.rules, record.id, update, ttl)  # with the current time
+            if order:
+                edit = edit.guarded([{"$eq": ["$_v.m", record.stamp]}])
+            modified = writes.modify({"_id": record.id, "$and": [query]}, edit, hint=_ID_INDEX)
+            if modified is None:
+                continue
+            if modified.applied or modified.stored["_v"]["m"] == record.stamp:
+                return modified
+            break
+        limit = CANDIDATES
+    return None

@@ -1,0 +1,109 @@
+"""Rules: validates a write of one document against a cached definition, without a round trip."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from velocity._core.engine import CollectionBase, detect_fork, validated_fields
+from velocity._core.errors import SchemaError
+from velocity._core.foreign import Default
+from velocity.py.language.arguments import BRANCHES
+from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.records.index_info import IndexDefinition
+from velocity.py.runtime.forks import reset_on_fork
+from velocity.py.runtime.threads import released_on_fork
+from velocity.py.storage.pending import PENDING, packed_definition
+from velocity.py.storage.stage import Stage
+
+
+class Rules:
+    """The schema and indexes of one definition, in empty collections of the embedded engine."""
+
+    def __init__(self, stage: Stage, definition: Definition) -> None:
+        self.definition = definition
+        metadata, prefix = definition.unpacked, definition.number
+        self.is_pending = bool(metadata.get(PENDING))
+        self._indexes = [(index, _names(index)) for index in definition.indexes]
+        fields = metadata.get("schema", {}).get("fields", {})
+        self._required = [name for name, field in fields.items() if field.get("required")]
+        optional = {name: {"type": field["type"]} for name, field in fields.items()}
+        loose = {"schema": {**metadata["schema"], "fields": optional}} if fields else {}
+        self._engine = stage.engine
+        self._whole = stage.collection(f"{prefix}-whole", packed_definition(metadata))
+        self._part = stage.collection(f"{prefix}-part", packed_definition(metadata | loose))
+        self._any = stage.collection(f"{prefix}-any")
+
+    def document(self, id: str, fields: Any, defaults: bool = True) -> dict[str, Any]:
+        """Return a complete document as it would be stored. Raises SchemaError."""
+        return self._validated(self._whole, id, fields, defaults)
+
+    def part(self, id: str, fields: Any) -> dict[str, Any]:
+        """Return the fields of a merge as they would be stored. Raises SchemaError."""
+        stored = self._validated(self._part, id, fields, False)
+        if any(name in stored and stored[name] is None for name in self._required):
+            raise SchemaError("a required field is None")
+        return stored
+
+    def plain(self, id: str, fields: Any) -> dict[str, Any]:
+        """Return fields as they would be stored without a schema. Raises SchemaError."""
+        return dict(validated_fields(self._any, id, fields, False))
+
+    def indexes_on(self, names: Iterable[str]) -> list[IndexDefinition]:
+        """Return the indexes whose entries may change with these top-level fields."""
+        if not self._indexes:
+            return []
+        changed = set(names)
+        return [index for index, its in self._indexes if its is None or its & changed]
+
+    def _validated(
+        self, collection: CollectionBase, id: str, fields: Any, defaults: bool
+    ) -> dict[str, Any]:
+        stored = dict(validated_fields(collection, id, fields, defaults))
+        if self._indexes:  # only a write finds out whether its keys can be indexed
+            put = "put", collection, id, stored, None, None
+            self._engine.apply([put, ("delete", collection, id, None, None, None)])
+        return stored
+
+
+class RulesCache:
+    """The newest `Rules` of each collection. Those that it has replaced raise NotFoundError."""
+
+    def __init__(self, default: Default | None) -> None:
+        self._default = default
+        self._lock = released_on_fork(threading.Lock())
+        self._stage: Stage | None = None
+        self._rules: dict[int, Rules] = {}
+        reset_on_fork(self, RulesCache.clear)
+
+    def get(self, definition: Definition) -> Rules:
+        detect_fork()
+        rules = self._rules.get(definition.number)
+        if rules is None or rules.definition is not definition:
+            with self._lock:
+                self._stage = self._stage or Stage(self._default)
+                rules = self._rules[definition.number] = Rules(self._stage, definition)
+        return rules
+
+    def clear(self) -> None:
+        """Release the engine, which closes with its last reference."""
+        self._stage, self._rules = None, {}
+
+
+def top_level(path: str) -> str:
+    return path.partition(".")[0]
+
+
+def _names(index: IndexDefinition) -> set[str] | None:
+    """Return the top-level fields on which an index depends, or None if they may be any."""
+    paths = [*(path for path, _ in index.fields), *_paths(index.where or {})]
+    return None if any(path.startswith("$") for path in paths) else set(map(top_level, paths))
+
+
+def _paths(filter: Mapping[str, Any]) -> Iterable[str]:
+    for name, condition in filter.items():
+        if name in BRANCHES:
+            yield from (path for branch in condition for path in _paths(branch))
+        else:
+            yield name
