@@ -60,7 +60,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
 from velocity.py.rpc.backend import DocumentCalls, RpcCollection
-from velocity.py.rpc.fast_arguments import BY_ONE_ID, WRITES, fast_arguments
+from velocity.py.rpc.requests import BY_ONE_ID, WRITES, fast_arguments
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 

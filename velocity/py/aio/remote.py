@@ -24,7 +24,7 @@ from velocity.py.client.fast_path import result_of
 from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import NAME_LEASE
-from velocity.py.rpc.fast_arguments import (
+from velocity.py.rpc.requests import (
     BY_ONE_ID,
     UNCHANGED,
     WRITES,

@@ -25,7 +25,7 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, Connection
-from velocity.py.rpc.fast_arguments import WRITES, method_arguments
+from velocity.py.rpc.requests import WRITES, method_arguments
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.features import EDITS, RENAMES
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message

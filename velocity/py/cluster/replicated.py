@@ -32,7 +32,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
 from velocity.py.rpc.dispatch import WireCall, execute
-from velocity.py.rpc.fast_arguments import WRITES, method_arguments
+from velocity.py.rpc.requests import WRITES, method_arguments
 from velocity.py.rpc.session import Session, handle_of
 
 if TYPE_CHECKING:

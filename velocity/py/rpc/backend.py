@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
@@ -20,20 +21,91 @@ from velocity._core.limits import remaining
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
 from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
-from velocity.py.api.cursor import Batches
+from velocity.py.api.cursor import Batch, Batches, checked_size
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
+from velocity.py.api.paged_scan import PagedScan
 from velocity.py.api.usage import checks_arguments
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.records.staleness import stale
-from velocity.py.rpc.cursor import Conversation, RemoteBatches
-from velocity.py.rpc.fast_arguments import UNCHANGED, edit_arguments, fast_arguments
-from velocity.py.rpc.scan import RemoteScan, SharedWriteCount, WriteCount
+from velocity.py.rpc.requests import UNCHANGED, edit_arguments, fast_arguments
 from velocity.py.schema.definition import Schema
 
 if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner
+
+
+class WriteCount(threading.local):
+    """Counts the current thread's calls that may have written."""
+
+    count = 0
+
+
+class SharedWriteCount:
+    """Like WriteCount, for all threads together."""
+
+    count = 0
+
+
+class RemoteScan(PagedScan):
+    """A scan that fetches its pages. Each is valid until the caller's next write."""
+
+    def __init__(self, backend: RpcBackend, collection: Collection, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._backend, self._collection = backend, collection
+        self._writes = -1  # the write count when the page was fetched
+
+    def _fetch(self, size: int) -> tuple[list[Any], bool]:
+        self._writes = self._backend.writes.count
+        page, more = self._backend.call(
+            "scan_page", self._collection, self._low, self._high, self._reverse, size, self._ids
+        )
+        return list(page), more  # the page is a list of ids, or a QueryResult
+
+    def _is_current(self) -> bool:
+        return self._writes == self._backend.writes.count and not self._backend.closed
+
+
+class Conversation(Protocol):
+    """A sequence of calls that share one session (rpc/session.py)."""
+
+    def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
+        """Run a call and return its result."""
+
+    def end(self, is_idle: bool) -> None:
+        """End the session. Idempotent. `is_idle` means that it has nothing open."""
+
+
+class RemoteBatches:
+    """Opens a cursor with the first fetch. A later fetch in another session raises an error."""
+
+    def __init__(
+        self,
+        conversation: Conversation,
+        collection: Collection,
+        query: Mapping[str, Any],
+        size: Any,
+        consistency: Any,
+    ) -> None:
+        self._conversation, self._collection = conversation, collection
+        self._opening = {**query, "batch_size": checked_size("batch_size", size)}
+        self._level = {} if consistency is None else {"consistency": consistency}
+        self._number = 0
+        self._is_exhausted = False
+
+    def fetch(self) -> Batch:
+        if self._number:
+            method, kwargs = METHODS["read_cursor"], {"number": self._number}
+        else:
+            method, kwargs = METHODS["open_cursor"], self._opening
+        reply = self._conversation.send(method, self._collection, {**kwargs, **self._level})
+        results, more = (reply.documents, reply.has_more) if type(reply) is QueryResult else reply
+        self._number, self._is_exhausted = self._number + 1, not more
+        return results, more
+
+    def close(self) -> None:
+        self._conversation.end(self._is_exhausted)
 
 
 class RpcBackend(Backend):

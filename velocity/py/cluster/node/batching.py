@@ -20,7 +20,7 @@ from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.embedded.collection import EmbeddedCollection, direct
-from velocity.py.rpc.fast_arguments import WRITES
+from velocity.py.rpc.requests import WRITES
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.connection import ClientConnection
 from velocity.py.wire.values import decoded, encoded
