@@ -158,3 +158,16 @@ def test_a_cached_plan_serves_only_values_that_imply_the_filter(
     jobs.explain(planned)
     monkeypatch.setattr(EmbeddedCollection, "_query", None)
     assert len(jobs.find(inside)) == jobs._count_filter(inside) > 0
+
+
+@pytest.mark.parametrize("index", ["a", "-a"])
+def test_cached_ranges_agree_with_a_scan_for_bounds_of_any_type_and_size(index):
+    bounds = [*VALUES[1:-1], False, -1e300, 1e300, "a" * 100_000]
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.add_many([{"a": each} for each in VALUES] + [{}] * 200)
+        c.create_index(index, where={"a": {"$exists": True}})
+        conditions = [{"$gt": low, "$lte": high} for low in bounds for high in bounds]
+        conditions += [{operator: each} for operator in ("$gte", "$lt", "$eq") for each in bounds]
+        for query in ({"a": each} for each in conditions):
+            assert c.count(query) == len(c.find(query)) == c._count_filter(query)

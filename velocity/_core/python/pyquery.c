@@ -2,6 +2,7 @@
 #include "python/pyquery.h"
 
 #include "python/pydict.h"
+#include "python/pykey.h"
 #include "python/pytime.h"
 
 VEL_INLINE bool add_part(query_shape *s, PyObject *part) {
@@ -146,4 +147,9 @@ bool query_shape_equal(const query_shape *s, PyObject *parts) {
         if (part != s->parts[i] && !same_text(part, s->parts[i])) return false;
     }
     return true;
+}
+
+vel_status query_shape_key(const void *shape, uint32_t position, vel_buffer *out) {
+    const query_shape *s = shape;
+    return pykey_append(s->values[position], false, SIZE_MAX, out) ? VEL_E_PYTHON : VEL_OK;
 }

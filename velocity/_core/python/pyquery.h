@@ -39,5 +39,8 @@ uint32_t query_shape_hash(const query_shape *s);
 /* The parts as a new tuple, or NULL with an exception. */
 PyObject *query_shape_parts(const query_shape *s);
 bool query_shape_equal(const query_shape *s, PyObject *parts);
+/* Append the order key of a query_shape's value. Returns VEL_OK, or VEL_E_PYTHON with an exception
+ * of pykey_append. */
+vel_status query_shape_key(const void *shape, uint32_t position, vel_buffer *out);
 
 #endif

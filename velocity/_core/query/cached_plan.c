@@ -5,10 +5,11 @@
 #include "value/value_order.h"
 
 #define KEYS_MAX ((size_t)64 << 10)  /* bytes of all bounds */
-/* These equal the constants of bindings/query/plan_cache.pxi. */
-#define ENTRY_LIMIT 1000u
-#define WALK_SLACK 64u
-#define WALK_ENTRIES_MIN 4.0
+#define ENTRY_LIMIT 1000u            /* entries that a cached plan may always examine */
+#define WALK_SLACK 64u               /* entries that a walk may read, however few a rival has */
+#define WALK_ENTRIES_MIN 4.0         /* minimum entries expected per match: 1 / MATCHES_RESIDUAL */
+
+typedef struct { plan_key_of key_of; const void *all; } plan_values;
 
 void bound_plan_open(bound_plan *b) {
     b->source_count = b->range_count = 0;
@@ -28,14 +29,16 @@ bool cached_plan_is_current(const cached_plan *p, const vel_collection *c) {
 /* A part of b->bytes, which may still move. */
 typedef struct { size_t at, size; } key_part;
 
-static vel_status add_key(vel_buffer *bytes, filter_value value, bool descending) {
+VEL_INLINE vel_status add_key(vel_buffer *bytes, const plan_values *values, uint32_t position,
+                              bool descending) {
     size_t at = bytes->size;
-    vel_status status = value_key(value.at, value.end, NULL, KEYS_MAX, bytes);
-    if (!status && descending) value_key_invert(bytes->data + at, bytes->size - at);
-    return status;
+    vel_status status = values->key_of(values->all, position, bytes);
+    if (status) return status;
+    if (descending) value_key_invert(bytes->data + at, bytes->size - at);
+    return bytes->size > KEYS_MAX ? VEL_E_TOO_LARGE : VEL_OK;
 }
 
-static vel_status add_repeated(vel_buffer *bytes, uint8_t byte, size_t count) {
+VEL_INLINE vel_status add_repeated(vel_buffer *bytes, uint8_t byte, size_t count) {
     if (buffer_reserve(bytes, count)) return VEL_E_NOMEM;
     memset(bytes->data + bytes->size, byte, count);
     bytes->size += count;
@@ -50,91 +53,92 @@ static vel_status add_part(vel_buffer *bytes, key_part part) {
     return VEL_OK;
 }
 
-static value_class class_of(filter_value value) {
-    return value_class_of(parts_read(value.at).kind);
+/* The first byte of the least and of the greatest key that a comparison can match. */
+typedef struct { uint8_t first, last; } key_class;
+
+static key_class class_of(uint8_t first_byte, bool descending) {
+    uint8_t type = descending ? (uint8_t)~first_byte : first_byte;
+    key_class c = {type, type};
+    if (type >= KEY_NUMBER_BELOW && type <= KEY_NUMBER_ABOVE)
+        c = (key_class){KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE};
+    if (type == KEY_FALSE || type == KEY_TRUE) c = (key_class){KEY_FALSE, KEY_TRUE};
+    return descending ? (key_class){(uint8_t)~c.last, (uint8_t)~c.first} : c;
 }
 
-/* The first byte of the least and of the greatest key that a comparison can match. */
-static const uint8_t class_keys[][2] = {
-    [CLASS_NULL] = {KEY_NULL, KEY_NULL}, [CLASS_NUMBER] = {KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE},
-    [CLASS_STRING] = {KEY_STRING, KEY_STRING}, [CLASS_BYTES] = {KEY_BYTES, KEY_BYTES},
-    [CLASS_BOOL] = {KEY_FALSE, KEY_TRUE}, [CLASS_TIME] = {KEY_TIME, KEY_TIME},
-};
-
-/* Append one end of a range: a bound's key, or else the byte `open`. */
-static vel_status add_end(vel_buffer *bytes, plan_bound bound, const filter_value *values,
-                          bool descending, bool after, uint8_t open, key_part *out) {
+/* Append one end of a range: a bound's key, or else one byte that the caller sets. */
+static vel_status add_end(vel_buffer *bytes, plan_bound bound, const plan_values *values,
+                          bool descending, bool after, key_part *out) {
     out->at = bytes->size;
-    vel_status status = bound.present ? add_key(bytes, values[bound.position], descending)
-                                      : add_repeated(bytes, open, 1);
+    vel_status status = bound.present ? add_key(bytes, values, bound.position, descending)
+                                      : add_repeated(bytes, 0, 1);
     if (!status && bound.present && after) status = add_repeated(bytes, 0xFF, INDEX_AFTER);
     out->size = bytes->size - out->at;
     return status;
 }
 
-/* Append the two suffixes that all ranges of a source share. Returns VEL_NOT_FOUND if the ranges
- * are empty. */
-static vel_status add_suffixes(const plan_source *s, const filter_value *values, vel_buffer *bytes,
-                               key_part *begin, key_part *end) {
-    if (!s->low.present && !s->high.present) {
-        *begin = (key_part){0, 0};
-        *end = (key_part){bytes->size, INDEX_AFTER};
-        return add_repeated(bytes, 0xFF, INDEX_AFTER);
-    }
-    value_class class = class_of(values[(s->low.present ? s->low : s->high).position]);
-    if (s->high.present && class_of(values[s->high.position]) != class) return VEL_NOT_FOUND;
+/* Append the two suffixes that all ranges of a source with a bound share. Returns VEL_NOT_FOUND if
+ * the ranges are empty. */
+static vel_status add_suffixes(const plan_source *s, const plan_values *values, vel_buffer *bytes,
+                               key_part suffixes[2]) {
     bool descending = s->index->descending[s->fields];
     plan_bound from = descending ? s->high : s->low, to = descending ? s->low : s->high;
-    const uint8_t *keys = class_keys[class];
-    uint8_t first = descending ? (uint8_t)~keys[1] : keys[0];
-    uint8_t last = descending ? (uint8_t)~keys[0] : keys[1];
-    vel_status status = add_end(bytes, from, values, descending, !from.included, first, begin);
-    if (!status) status = add_end(bytes, to, values, descending, to.included, last + 1, end);
+    vel_status status = add_end(bytes, from, values, descending, !from.included, &suffixes[0]);
+    if (!status) status = add_end(bytes, to, values, descending, to.included, &suffixes[1]);
     if (status) return status;
-    int order = bytes_order(bytes->data + begin->at, begin->size, bytes->data + end->at, end->size);
-    return order < 0 ? VEL_OK : VEL_NOT_FOUND;
+    uint8_t *begin = bytes->data + suffixes[0].at, *end = bytes->data + suffixes[1].at;
+    key_class class = class_of(from.present ? *begin : *end, descending);
+    if (!from.present) *begin = class.first;
+    if (!to.present) *end = class.last + 1;
+    else if (*end > class.last) return VEL_NOT_FOUND;  /* the bounds have different types */
+    return bytes_order(begin, suffixes[0].size, end, suffixes[1].size) < 0 ? VEL_OK : VEL_NOT_FOUND;
 }
 
-/* Add range n: a combination of values, followed by each suffix. Its bounds are offsets. */
-static vel_status add_range(const plan_source *s, const filter_value *values, uint32_t n,
-                            key_part begin, key_part end, bound_plan *b) {
+/* Add range n: a combination of values, followed by each suffix. Its bounds are offsets. Without
+ * suffixes, the lower bound is a prefix of the upper one and shares its bytes. */
+VEL_INLINE vel_status add_range(const plan_source *s, const plan_values *values, uint32_t n,
+                                const key_part *suffixes, bound_plan *b) {
     query_range *range = &b->ranges[b->range_count++];
-    key_part prefix = {b->bytes.size, 0};
-    vel_status status = VEL_OK;
+    size_t at = b->bytes.size;
+    vel_status status;
     range->prefix_size = 0;
-    for (uint32_t i = 0; i < s->fields && !status; i++) {
-        status = add_key(&b->bytes, values[s->first[i] + n % s->choices[i]],
-                         s->index->descending[i]);
-        n /= s->choices[i];
-        prefix.size = b->bytes.size - prefix.at;
-        if (i + 1 == s->merged) range->prefix_size = (uint32_t)prefix.size;
+    for (uint32_t i = 0; i < s->fields; i++) {
+        uint32_t position = s->first[i];
+        if (n) {
+            position += n % s->choices[i];
+            n /= s->choices[i];
+        }
+        if ((status = add_key(&b->bytes, values, position, s->index->descending[i]))) return status;
+        if (i + 1 == s->merged) range->prefix_size = (uint32_t)(b->bytes.size - at);
     }
-    if (!status) status = add_part(&b->bytes, begin);
-    range->begin = (const uint8_t *)prefix.at;
-    range->begin_size = (uint32_t)(prefix.size + begin.size);
+    key_part prefix = {at, b->bytes.size - at};
+    range->begin = range->end = (const uint8_t *)at;
+    range->begin_size = (uint32_t)(prefix.size + (suffixes ? suffixes[0].size : 0));
+    range->end_size = (uint32_t)(prefix.size + (suffixes ? suffixes[1].size : INDEX_AFTER));
+    if (!suffixes) return add_repeated(&b->bytes, 0xFF, INDEX_AFTER);
+    status = add_part(&b->bytes, suffixes[0]);
     range->end = (const uint8_t *)b->bytes.size;
-    range->end_size = (uint32_t)(prefix.size + end.size);
     if (!status) status = add_part(&b->bytes, prefix);
-    return status ? status : add_part(&b->bytes, end);
+    return status ? status : add_part(&b->bytes, suffixes[1]);
 }
 
 /* Returns VEL_NOT_FOUND, and adds nothing, if the source has no entries for these values. */
-static vel_status add_source(const plan_source *s, const filter_value *values, bound_plan *b) {
-    key_part begin, end;
+VEL_INLINE vel_status add_source(const plan_source *s, const plan_values *values, bound_plan *b) {
+    key_part suffixes[2];
+    bool bounded = s->low.present || s->high.present;
     if (s->ranges > PLAN_RANGES_MAX - b->range_count) return VEL_E_TOO_LARGE;
-    vel_status status = add_suffixes(s, values, &b->bytes, &begin, &end);
+    vel_status status = bounded ? add_suffixes(s, values, &b->bytes, suffixes) : VEL_OK;
     if (status) return status;
     b->sources[b->source_count++] =
         (query_source){.index = s->index, .ranges = &b->ranges[b->range_count],
                        .range_count = s->ranges, .merged = s->merged > 0, .multikey = s->multikey};
     for (uint32_t n = 0; n < s->ranges && !status; n++)
-        status = add_range(s, values, n, begin, end, b);
+        status = add_range(s, values, n, bounded ? suffixes : NULL, b);
     return status;
 }
 
 /* Replace the ranges of *b with those of the union or the intersection of these sources. */
 static vel_status bind_sources(const plan_source *sources, uint32_t count, bool is_union,
-                               const filter_value *values, bound_plan *b) {
+                               const plan_values *values, bound_plan *b) {
     b->source_count = b->range_count = b->bytes.size = 0;
     for (uint32_t i = 0; i < count; i++) {
         vel_status status = add_source(&sources[i], values, b);
@@ -165,31 +169,24 @@ uint64_t bound_plan_entries(const bound_plan *b, bool *exact) {
 
 /* --- choosing a plan -------------------------------------------------------------------------- */
 
-/* Whether a < b, or a <= b. A missing value is unbounded. */
-static bool precedes(filter_value a, filter_value b, bool or_equal) {
-    return !a.at || !b.at || value_order(NULL, a.at, a.end, b.at, b.end) < (or_equal ? 1 : 0);
-}
-
-static bool is_among(filter_value value, filter_value all) {
-    for (const uint8_t *next; all.at && all.at < all.end; all.at = next) {
-        next = value_skip(all.at, all.end);
-        if (value_equal(value.at, value.end, all.at, next)) return true;
+/* Returns VEL_MISMATCH unless the guard allows its value. Overwrites *key. */
+static vel_status check_guard(const plan_guard *g, const plan_values *values, vel_buffer *key) {
+    key->size = 0;
+    vel_status status = values->key_of(values->all, g->position, key);
+    if (status) return status;
+    for (uint32_t low = 0, high = g->range_count; low < high;) {
+        uint32_t middle = (low + high) / 2;
+        const query_range *r = &g->ranges[middle];
+        int order = bytes_order(key->data, key->size, r->begin, r->begin_size);
+        if (order < 0) high = middle;
+        else if (!order || bytes_order(key->data, key->size, r->end, r->end_size) < 0)
+            return VEL_OK;
+        else low = middle + 1;
     }
-    return !all.at;
+    return VEL_MISMATCH;
 }
 
-static bool is_valid_for(const cached_plan *p, const filter_value *values) {
-    for (const plan_guard *g = p->guards; g < p->guards + p->guard_count; g++) {
-        filter_value value = values[g->position];
-        if (!(g->kinds >> parts_read(value.at).kind & 1) || !is_among(value, g->among) ||
-            !precedes(g->low, value, g->low_included) ||
-            !precedes(value, g->high, g->high_included))
-            return false;
-    }
-    return true;
-}
-
-static vel_status source_entries(const plan_source *s, const filter_value *values, bound_plan *b,
+static vel_status source_entries(const plan_source *s, const plan_values *values, bound_plan *b,
                                  uint64_t *out) {
     bool exact;
     vel_status status = bind_sources(s, 1, false, values, b);
@@ -204,8 +201,11 @@ static double walk_length(uint64_t entries, uint64_t matches, uint64_t limit) {
     return length < (double)entries ? length : (double)entries;
 }
 
-/* Returns VEL_MISMATCH if the index counts for these values favor a rival. */
-static vel_status check_rivals(const cached_plan *p, const filter_value *values, uint64_t limit,
+uint64_t plan_walk_budget(uint64_t rival) { return 2 * rival + WALK_SLACK; }
+
+/* Returns VEL_MISMATCH if the index counts for these values favor a rival, as in the planner. Near
+ * the break-even point both rivals pass, so that such queries are not planned every time. */
+static vel_status check_rivals(const cached_plan *p, const plan_values *values, uint64_t limit,
                                bound_plan *b) {
     uint64_t own, other, rival = UINT64_MAX;
     vel_status status = source_entries(p->sources, values, b, &own);
@@ -216,17 +216,30 @@ static vel_status check_rivals(const cached_plan *p, const filter_value *values,
     }
     if (p->order_count)
         return (double)own <= 2 * walk_length(rival, own, limit) ? VEL_OK : VEL_MISMATCH;
-    b->budget = 2 * rival + WALK_SLACK;
+    b->budget = plan_walk_budget(rival);
     return walk_length(own, rival, limit) <= (double)b->budget ? VEL_OK : VEL_MISMATCH;
+}
+
+vel_status cached_plan_bind_keys(const cached_plan *p, plan_key_of key_of, const void *all,
+                                 uint64_t limit, bound_plan *b) {
+    plan_values values = {key_of, all};
+    vel_status status;
+    b->plan = p;
+    b->budget = UINT64_MAX;
+    for (uint32_t i = 0; i < p->guard_count; i++)
+        if ((status = check_guard(&p->guards[i], &values, &b->bytes))) return status;
+    if (p->rival_count && (status = check_rivals(p, &values, limit, b))) return status;
+    return bind_sources(p->sources, p->source_count, p->is_union, &values, b);
+}
+
+static vel_status encoded_key(const void *values, uint32_t position, vel_buffer *out) {
+    filter_value value = ((const filter_value *)values)[position];
+    return value_key(value.at, value.end, NULL, KEYS_MAX, out);
 }
 
 vel_status cached_plan_bind(const cached_plan *p, const filter_value *values, uint64_t limit,
                             bound_plan *b) {
-    if (!is_valid_for(p, values)) return VEL_MISMATCH;
-    b->plan = p;
-    b->budget = UINT64_MAX;
-    vel_status status = p->rival_count ? check_rivals(p, values, limit, b) : VEL_OK;
-    return status ? status : bind_sources(p->sources, p->source_count, p->is_union, values, b);
+    return cached_plan_bind_keys(p, encoded_key, values, limit, b);
 }
 
 void bound_plan_query(const bound_plan *b, uint64_t skip, uint64_t limit, vel_query *q) {

@@ -1,8 +1,8 @@
 /* cached_plan.h: a cached query plan without Python objects, and its index ranges for given values.
  *
  * A plan serves all filters of one shape. Their values are numbered in order, and the plan refers
- * to them by position. It is a copy of a plan in the cache (bindings/query/plan_cache.pxi), and
- * accepts the same values and yields the same ranges as that plan.
+ * to them by position. The plan cache (bindings/query/plan_cache.pxi) owns the plans. Embedded
+ * calls bind them to Python objects, and a server binds them to the encoded values of a request.
  *
  * Threads: a plan is immutable. A bound_plan belongs to one call.
  */
@@ -13,8 +13,6 @@
 
 #define PLAN_SOURCES_MAX 8u
 #define PLAN_RANGES_MAX 64u
-#define PLAN_GUARDS_MAX 16u
-#define PLAN_ORDER_MAX 8u
 
 typedef struct { uint32_t position; bool present, included; } plan_bound;
 
@@ -30,13 +28,10 @@ typedef struct {
     plan_bound low, high;                /* of the next field */
 } plan_source;
 
-/* A condition that a value must meet for the plan to be valid. */
+/* The plan is valid only if the key of this value is in one of the ranges. */
 typedef struct {
-    uint32_t position;
-    uint32_t kinds;          /* bits 1 << value_kind */
-    filter_value low, high;  /* `at` NULL: unbounded */
-    bool low_included, high_included;
-    filter_value among;      /* the allowed values, one after another; `at` NULL: any */
+    uint32_t position, range_count;
+    query_range *ranges;  /* sorted and disjoint */
 } plan_guard;
 
 typedef struct { const uint8_t *path; uint32_t size; bool descending; } plan_order;
@@ -51,12 +46,16 @@ typedef struct {
     bool is_union;          /* the union of the sources; otherwise their intersection */
     bool reverse, distinct;
     uint32_t source_count, rival_count, guard_count, order_count;
-    plan_source sources[PLAN_SOURCES_MAX];  /* at least one */
-    plan_source rivals[PLAN_SOURCES_MAX];   /* may be cheaper for other values */
-    plan_guard guards[PLAN_GUARDS_MAX];
-    plan_order order[PLAN_ORDER_MAX];       /* the sort to apply afterwards */
+    plan_source *sources;   /* up to PLAN_SOURCES_MAX; none for a collection scan */
+    plan_source *rivals;    /* may be cheaper for other values */
+    plan_guard *guards;
+    plan_order *order;      /* the sort to apply afterwards */
 } cached_plan;
 
+/* Append the ascending key (value_key.h) of the value at a position. */
+typedef vel_status (*plan_key_of)(const void *values, uint32_t position, vel_buffer *out);
+
+/* It points into itself, and must not be copied. */
 typedef struct {
     const cached_plan *plan;
     uint64_t budget;      /* entries after which a rival is cheaper than continuing */
@@ -74,10 +73,16 @@ void bound_plan_close(bound_plan *b);
 /* Whether the indexes are unchanged, and the collection has not outgrown the plan. */
 bool cached_plan_is_current(const cached_plan *p, const vel_collection *c);
 /* Compute the ranges for a query of `limit` documents (UINT64_MAX: all). Requires: the values are
- * valid scalars other than NaN, and cover all positions of the plan. Returns VEL_OK; VEL_MISMATCH
- * if the plan is not valid or not a good choice for them; VEL_E_TOO_LARGE; VEL_E_NOMEM. */
+ * scalars, no bound is NaN, and they cover all positions of the plan. Returns VEL_OK; VEL_MISMATCH
+ * if the plan is not valid or not a good choice for them; VEL_E_TOO_LARGE; VEL_E_NOMEM; an error
+ * of key_of. */
+vel_status cached_plan_bind_keys(const cached_plan *p, plan_key_of key_of, const void *values,
+                                 uint64_t limit, bound_plan *b);
+/* The same for valid encoded values. */
 vel_status cached_plan_bind(const cached_plan *p, const filter_value *values, uint64_t limit,
                             bound_plan *b);
+/* The entries after which a walk is abandoned for a plan that reads at most `rival`. */
+uint64_t plan_walk_budget(uint64_t rival);
 /* Count the entries in the ranges. Clears *exact if the result is an estimate. */
 uint64_t bound_plan_entries(const bound_plan *b, bool *exact);
 /* Set all inputs of a cleared query except its engine, collection and filter. If the plan sorts

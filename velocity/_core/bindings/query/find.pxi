@@ -72,82 +72,87 @@ cdef class QueryBase(QueryExecutor):
         return collection_metadata_changes(self.c)
 
     @cython.final
-    cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, bound_query *a):
-        """Return a cached plan that suits the query and whose indexes are unchanged, or None.
+    cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, query_shape *shape,
+                             bound_plan *b):
+        """Bind and return a current cached plan that suits the query, or return None.
 
         `limit` is UINT64_MAX for no limit. Cached plans differ between nodes, so they are not used
-        while a replicated log is applied.
+        while a replicated log is applied. Raises SchemaError for an invalid value.
         """
         cdef _Shape cached
         if not self._shapes or (self.e.options.deterministic and clock_is_fixed()):
             return None
-        if not query_shape_read(&a.shape, filter, sort, limit == UINT64_MAX):
+        if not query_shape_read(shape, filter, sort, limit == UINT64_MAX):
             return None
-        candidates = self._shapes.get(query_shape_hash(&a.shape))
+        candidates = self._shapes.get(query_shape_hash(shape))
         if candidates is None:
             return None
         for candidate in <tuple>candidates:
             cached = <_Shape>candidate
-            if query_shape_equal(&a.shape, cached.parts):
+            if query_shape_equal(shape, cached.parts):
                 if not self._is_current(cached):
                     return None
-                if cached.is_valid_for(a) and cached.suits(limit, a):
+                if cached.bind(shape, limit, b):
                     return cached
         return None
 
     @cython.final
     cdef inline bint _is_current(self, _Shape cached) except -1:
         """Return whether the indexes are unchanged since the plan was made."""
-        if cached.version != collection_metadata_changes(self.c):
+        if cached_plan_is_current(&cached.plan, self.c):
+            return True
+        if cached.plan.version != collection_metadata_changes(self.c):
             self._shapes.clear()
-            return False
-        return cached.is_current(self.c)
+        return False
 
     @cython.final
-    cdef inline bint _find_cached(self, object filter, object sort, bound_query *a) except -1:
-        """Put the query's first document into a.q.records. Return False unless a cached plan yields
-        the documents in the requested order.
-        """
-        cdef _Shape cached = self._cached_plan(filter, sort, 1, a)
-        if cached is None or not cached.is_plain():
-            return False
+    cdef inline object _first_bound(self, _Shape cached, dict filter, bound_query *a):
+        """Return the first document of a bound plan, or None."""
+        if not cached.is_plain:
+            documents = self._run_bound(cached, filter, 0, 1, a)
+            return documents[0] if documents else None
         self._check_nowait(False)
-        try:
-            alive = cached.prepare(self, <dict>filter, 1, a)
-            if alive is None:
-                return True
-            if self._waiting is None:
-                self._walk(&a.q, NULL)
-            else:
-                walk_inline(self, &a.q, NULL)
-            return True
-        except (IndexGone, SchemaError):
-            return False  # the general path reports the error
+        alive = cached.prepare(self, filter, 0, 1, a)
+        if alive is None:
+            return None
+        if self._waiting is None:
+            self._walk(&a.q, NULL)
+        else:
+            walk_inline(self, &a.q, NULL)
+        if not a.q.records.size:
+            return None
+        return document_new(self._hold(), self.c.names, a.q.records.data)
 
+    @cython.final
+    cdef list _run_bound(self, _Shape cached, dict filter, uint64_t skip, uint64_t limit,
+                         bound_query *a):
+        """Return the documents of a bound plan after `skip`."""
+        cdef c_bool exact
+        self._check_nowait(False)
+        if not cached.plan.source_count:
+            self._before_waiting()
+            rest = cached.rest_filter(self, filter, &a.shape)
+            return self._run_scan(rest, cached.order or (), skip, limit)[0]
+        rest = cached.prepare(self, filter, skip, limit, a)
+        if rest is None:
+            return []
+        if self._waiting is not None:
+            return run_inline(self, &a.q, cached.order, skip, limit)
+        if cached.order is None:
+            return self._run_query(&a.q, None, (), 0, skip, limit)
+        entries = bound_plan_entries(&a.bound, &exact)
+        return self._run_query(&a.q, rest, cached.order, entries, skip, limit)
+
+    @cython.final
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip):
         """Return the query's documents after `skip`, or None if it has no cached plan."""
         cdef bound_query a
-        cdef _Shape cached
-        cdef bint exact
         bound_query_open(&a)
         try:
-            cached = self._cached_plan(filter, sort, limit, &a)
+            cached = self._cached_plan(filter, sort, limit, &a.shape, &a.bound)
             if cached is None:
                 return None
-            self._check_nowait(False)
-            if cached.source is None:
-                self._before_waiting()
-                rest = cached.rest_filter(self, <dict>filter, &a)
-                return self._run_scan(rest, cached.order or (), skip, limit)[0]
-            rest = cached.prepare(self, <dict>filter, limit, &a)
-            if rest is None:
-                return []
-            a.q.entry_limit += cached.per_document * skip
-            if self._waiting is not None:
-                return run_inline(self, &a.q, cached.order, skip, limit)
-            if cached.order is None:
-                return self._run_query(&a.q, None, (), 0, skip, limit)
-            return self._run_query(&a.q, rest, cached.order, range_entries(&a, &exact), skip, limit)
+            return self._run_bound(cached, <dict>filter, skip, limit, &a)
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
@@ -190,21 +195,21 @@ cdef class QueryBase(QueryExecutor):
         cdef bound_query a
         cdef _Shape cached
         cdef uint64_t entries
-        cdef bint exact = True
+        cdef c_bool exact = True
         if self.e.calls != NULL and not monitored:
             return None
         bound_query_open(&a)
         try:
-            cached = self._cached_plan(filter, COUNTING, UINT64_MAX, &a)
+            cached = self._cached_plan(filter, COUNTING, UINT64_MAX, &a.shape, &a.bound)
             if cached is None:
                 return None
             self._check_nowait(False)
-            if cached.source is None:
-                return self._count_filter(cached.rest_filter(self, <dict>filter, &a))
-            rest = cached.prepare(self, <dict>filter, UINT64_MAX, &a)
+            if not cached.plan.source_count:
+                return self._count_filter(cached.rest_filter(self, <dict>filter, &a.shape))
+            rest = cached.prepare(self, <dict>filter, 0, UINT64_MAX, &a)
             if rest is None:
                 return 0
-            entries = range_entries(&a, &exact)
+            entries = bound_plan_entries(&a.bound, &exact)
             if cached.rest and self._waiting is not None:
                 a.q.count_only = True
                 walk_inline(self, &a.q, NULL)
@@ -213,7 +218,7 @@ cdef class QueryBase(QueryExecutor):
                 return self._count_query(&a.q, rest, entries)
             # The ranges cover the filter, unless documents have expired or an index has become
             # multikey.
-            if not exact or self._is_due() or not cached.is_current(self.c):
+            if not exact or self._is_due() or not cached_plan_is_current(&cached.plan, self.c):
                 return None
             return entries
         except (IndexGone, SchemaError):
@@ -261,16 +266,14 @@ cdef class QueryBase(QueryExecutor):
             return self._read(id, None)
         bound_query_open(&a)
         try:
-            if self._find_cached(filter, sort, &a):
-                if not a.q.records.size:
-                    return None
-                return document_new(self._hold(), self.c.names, a.q.records.data)
+            cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
+            if cached is not None:
+                return self._first_bound(cached, <dict>filter, &a)
+        except (IndexGone, SchemaError):
+            pass  # the general path reports the error
         finally:
             bound_query_close(&a)
-        documents = self._find_cached_list(filter, sort, 1, 0)
-        if documents is None:
-            return self._find_first(filter, sort)
-        return documents[0] if documents else None
+        return self._find_first(filter, sort)
 
     @cython.embedsignature(False)
     def find(self, filter=None, _sort=None, limit=None, offset=0, fields=None, *, sort=None,
@@ -374,15 +377,15 @@ cdef class QueryBase(QueryExecutor):
         bound_query_open(&a)
         buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
-            cached = self._cached_plan(filter, sort, 1, &a)
-            if cached is None or not cached.is_plain():
+            cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
+            if cached is None or not cached.is_plain:
                 return None
-            alive = cached.prepare(self, <dict>filter, 1, &a)
+            alive = cached.prepare(self, <dict>filter, 0, 1, &a)
             if alive is None:
                 return None
             if self._waiting is not None:
                 check_inline_filter(&a.q)
-                a.q.entry_limit = min(a.q.entry_limit, INLINE_ENTRIES)
+                a.q.entry_limit = min(a.q.entry_limit, <uint64_t>INLINE_ENTRIES)
             changes = simple_changes(update)
             if changes is not None:
                 body_encode(changes, self.c.names, &body)

@@ -6,37 +6,21 @@
 cdef class _BoundPlan:
     """A cached plan bound to fixed values. Immutable, so any number of threads may use it."""
     cdef _Shape cached
-    cdef object rest           # keeps the filter alive
-    cdef vel_filter *filter
-    cdef uint64_t entry_limit
-    cdef vel_buffer bytes      # the range bounds; owned
-    cdef query_range ranges[SHAPE_RANGES]
-    cdef query_source source   # the only index
+    cdef Filter rest           # the residual filter, or None
+    cdef bound_plan b
+
+    def __cinit__(self):
+        bound_plan_open(&self.b)
 
     def __dealloc__(self):
-        buffer_free(&self.bytes)
+        bound_plan_close(&self.b)
 
-    cdef void bind(self, vel_query *q) noexcept:
+    cdef inline void prepare(self, vel_query *q) noexcept:
         """Set up a query for one document."""
-        q.sources, q.source_count = &self.source, 1
-        q.reverse, q.recheck = self.cached.reverse, True
-        q.limit, q.entry_limit, q.filter = 1, self.entry_limit, self.filter
-
-
-cdef _BoundPlan bound_plan_of(_Shape cached, object rest, const bound_query *a):
-    """Copy a bound query into a _BoundPlan."""
-    cdef _BoundPlan made = _BoundPlan.__new__(_BoundPlan)
-    cdef size_t i
-    made.cached, made.rest = cached, rest
-    made.filter, made.entry_limit = a.q.filter, a.q.entry_limit
-    append(&made.bytes, a.bytes.data, a.bytes.size)
-    for i in range(a.range_count):
-        made.ranges[i] = a.ranges[i]
-        made.ranges[i].begin = made.bytes.data + (a.ranges[i].begin - a.bytes.data)
-        made.ranges[i].end = made.bytes.data + (a.ranges[i].end - a.bytes.data)
-    made.source = a.sources[0]
-    made.source.ranges = made.ranges
-    return made
+        bound_plan_query(&self.b, 0, 1, q)
+        q.distinct = False  # the first match ends the query
+        if self.rest is not None:
+            q.filter = &self.rest.f
 
 
 @cython.final
@@ -106,7 +90,7 @@ cdef class PreparedClaim:
         if bound is not None:
             buffer_borrow(&body, stack, BODY_STACK_BYTES)
             query_clear(&q)
-            bound.bind(&q)
+            bound.prepare(&q)
             try:
                 self._encode(values, now, &body)
                 found = self._collection._claim_first(&q, &body, now, True, self._only)
@@ -168,29 +152,40 @@ cdef class PreparedClaim:
         """Return whether no document has a list where `_listless` assumes none. This remains true
         while the plan is current.
         """
-        cdef _CachedSource source = cached.source
+        source = cached.definition.sources[0]
         paths = {path for path, _ in source.index.fields}
         return not source.multikey & INDEX_MULTIKEY_MASK and all([
             path in paths for path, condition in self._filter.items()
             if self._listless.get(path, self) != condition])
 
     cdef _BoundPlan _planned(self, dict filter):
-        cdef bound_query a
-        bound_query_open(&a)
+        cdef _BoundPlan made = _BoundPlan.__new__(_BoundPlan)
+        cdef query_shape shape
+        shape.part_count = shape.value_count = 0
         try:
-            cached = self._collection._cached_plan(filter, self._sort, 1, &a)
-            if cached is None or not cached.is_plain():
+            made.cached = self._collection._cached_plan(filter, self._sort, 1, &shape, &made.b)
+            if made.cached is None or not made.cached.is_plain or not made.b.source_count:
                 return None
-            a.budget = UINT64_MAX  # it depends on current counts, which the claim outlives
-            rest = cached.prepare(self._collection, filter, 1, &a)
-            return None if rest is None else bound_plan_of(cached, rest, &a)
+            made.b.budget = UINT64_MAX  # it depends on current counts, which the claim outlives
+            if made.cached.rest:
+                made.rest = made.cached.rest_filter(self._collection, filter, &shape)
+            return made
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
-            bound_query_close(&a)
+            query_shape_close(&shape)
 
 
 cdef bytes TIME = bytes([TAG_TIME])
+
+
+cdef int append(vel_buffer *to, const void *bytes, size_t size) except -1:
+    if buffer_reserve(to, size):
+        raise MemoryError()
+    if size:
+        memcpy(to.data + to.size, bytes, size)
+    to.size += size
+    return 0
 
 
 cdef inline int append_bytes(vel_buffer *to, bytes more) except -1:

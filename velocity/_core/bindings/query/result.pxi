@@ -6,11 +6,6 @@ DEF ATTACHED_STEPS = 4     # slices read before the GIL is released
 DEF INLINE_ENTRIES = 512   # index entries that a query of an inline handle may examine
 DEF INLINE_BYTES = 1 << 20  # bytes of records that it may return
 DEF STEPS = 64             # slices read between checks for signals
-DEF SHAPE_RANGES = 64      # maximum ranges of a cached plan
-DEF SHAPE_SOURCES = 8      # maximum indexes of a cached plan
-
-MERGED_MAX = SHAPE_RANGES  # for the planner
-SOURCES_MAX = SHAPE_SOURCES  # likewise
 
 cdef extern from "index/index.h" nogil:
     vel_status index_fault_in_next(vel_engine *e, const index_cursor *c, bint locked,
@@ -61,14 +56,13 @@ cdef extern from "python/pyquery.h":
         uint32_t part_count, value_count
         PyObject **values
     bint query_shape_read(query_shape *s, object filter, object sort, bint all)
+    vel_status query_shape_key(const void *shape, uint32_t position, vel_buffer *out)
     void query_shape_close(query_shape *s)
     uint32_t query_shape_hash(const query_shape *s)
     object query_shape_parts(const query_shape *s)
     bint query_shape_equal(const query_shape *s, object parts)
 
 cdef extern from "query/query.h" nogil:
-    enum:
-        INDEX_FIELDS_MAX
     const size_t INDEX_AFTER
     const uint64_t UINT64_MAX
     ctypedef struct query_range:
@@ -106,8 +100,7 @@ cdef extern from "query/query.h" nogil:
     uint32_t record_measure(vel_record *r)
     void record_write(const vel_record *r, uint8_t *to)
 
-cdef bytes ENTRY_AFTER = b"\xff" * INDEX_AFTER
-AFTER = ENTRY_AFTER
+AFTER = b"\xff" * INDEX_AFTER
 
 
 cdef object copy_filter(object value):

@@ -14,9 +14,13 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from velocity._core.filter_arguments import type_bits
-from velocity.py.language.conditions import Conditions, Term, conditions_of
-
-End = tuple[Any, bool] | None  # a bound's value, and whether it is inclusive
+from velocity.py.embedded.planner.index_bounds import (
+    Range,
+    range_of,
+    range_of_type,
+    ranges_of_values,
+)
+from velocity.py.language.conditions import Bound, Conditions, Term, conditions_of
 
 _TYPE_NAMES: dict[type, str] = {
     str: "string", int: "int", float: "float", bool: "bool", bytes: "bytes", datetime: "date"
@@ -29,18 +33,25 @@ class Allowed(NamedTuple):
     """A set of values: those of these types, within the bounds, and in `among` if that is given."""
 
     types: tuple[type, ...]
-    low: End = None
-    high: End = None
+    low: Bound | None = None
+    high: Bound | None = None
     among: frozenset[Any] | None = None
 
     def has(self, value: Any) -> bool:
-        """As `_Shape.is_valid_for` decides it for a cached plan."""
         if type(value) not in self.types or (self.among is not None and value not in self.among):
             return False
         low, high = self.low, self.high
-        if low is not None and not (value >= low[0] if low[1] else value > low[0]):
+        if low is not None and not (value >= low.value if low.included else value > low.value):
             return False
-        return high is None or bool(value <= high[0] if high[1] else value < high[0])
+        return high is None or bool(value <= high.value if high.included else value < high.value)
+
+    def key_ranges(self) -> list[Range]:
+        """Return the set as sorted, disjoint key ranges. Requires: it is not empty."""
+        if self.among is not None:
+            return ranges_of_values(self.among)
+        if self.low or self.high:
+            return [found] if (found := range_of(self.low, self.high, 1)) else []
+        return sorted(set(map(range_of_type, self.types)))
 
 
 NOT_NULL = Allowed(tuple(_TYPE_NAMES))
@@ -162,10 +173,10 @@ def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed
         return Allowed(types, among=frozenset(each for each in values if type(each) in types))
     if wanted.operator in _LOWER and (is_equality or operator in _LOWER):
         included = wanted.operator == "$gte" or operator == "$gt"
-        return Allowed(_comparable(argument), low=(argument, included))
+        return Allowed(_comparable(argument), low=Bound(argument, included))
     if wanted.operator in _UPPER and (is_equality or operator in _UPPER):
         included = wanted.operator == "$lte" or operator == "$lt"
-        return Allowed(_comparable(argument), high=(argument, included))
+        return Allowed(_comparable(argument), high=Bound(argument, included))
     return None
 
 

@@ -6,6 +6,8 @@ A key is self-delimiting and begins with neither 00 nor FF, so all entries with 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from datetime import datetime, timezone
 from typing import Any
 
 from velocity._core.document import KEY_CLASSES, order_key
@@ -47,6 +49,16 @@ def range_of(
     start = first + (b"" if low and low.included else AFTER) if low else begin
     stop = last + (AFTER if high and high.included else b"") if high else end
     return (start, stop) if start < stop else None
+
+
+def ranges_of_values(values: Iterable[Any]) -> list[Range]:
+    """Return the sorted, disjoint ranges that contain the keys of exactly these values."""
+    return [(key, key + AFTER) for key in sorted(set(map(order_key, values)))]
+
+
+def range_of_type(kind: type) -> Range:
+    """Return the key range of the values that are comparable with those of a scalar type."""
+    return _class_of(order_key(datetime.now(timezone.utc) if kind is datetime else kind()))
 
 
 def _class_of(key: bytes) -> Range:

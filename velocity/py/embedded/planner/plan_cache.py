@@ -1,7 +1,7 @@
 """Cached plans, with which the core runs later queries of the same shape without Python.
 
 The values in a filter are numbered in order. A cached plan specifies the positions of the values
-that form its index keys (plan_cache.pxi).
+that form its index keys (query/cached_plan.h).
 """
 
 from __future__ import annotations
@@ -13,29 +13,13 @@ from math import prod
 from typing import Any
 
 from velocity._core.engine import MERGED_MAX, SOURCES_MAX, Index
-from velocity.py.embedded.planner.index_bounds import Range, range_of
+from velocity._core.errors import SchemaError
+from velocity.py.embedded.planner.index_bounds import Range, ranges_of_values
 from velocity.py.embedded.planner.index_use import Sort
 from velocity.py.embedded.planner.plan import Plan
-from velocity.py.language.conditions import Bound
 
 Positions = dict[tuple[str, str], range]
-
-
-@dataclass(frozen=True, slots=True)
-class RangeMaker:
-    """Computes a field's range from a filter's values."""
-
-    low: tuple[int, bool] | None  # the position of the bound, and whether it is included
-    high: tuple[int, bool] | None
-    direction: int
-
-    def __call__(self, values: list[Any]) -> Range | None:
-        low, high = self.low, self.high
-        return range_of(
-            Bound(values[low[0]], low[1]) if low else None,
-            Bound(values[high[0]], high[1]) if high else None,
-            self.direction,
-        )
+End = tuple[int, bool] | None  # the position of a bound, and whether it is included
 
 
 @dataclass(frozen=True)
@@ -46,7 +30,8 @@ class CachedSource:
     multikey: int  # the index's multikey_fields at planning time
     equals: list[tuple[int, int]]  # per leading field: first position, number of values
     merged: int  # how many of those fields are the prefix of merged ranges, or 0
-    range_of: RangeMaker | None  # for the next field
+    low: End  # of the next field
+    high: End
 
     @property
     def ranges(self) -> int:
@@ -64,11 +49,11 @@ class CachedPlan:
     documents: int  # the plan is valid up to this collection size
     rest: tuple[str, ...]  # the filter's keys that a compiled filter evaluates
     rest_positions: tuple[int, ...]  # the positions of their values
+    rest_mask: int  # bit i: the filter's key i is in `rest`
     temporary: bool  # as in Plan
     sources: list[CachedSource] = field(default_factory=list)  # empty for a collection scan
     rivals: list[CachedSource] = field(default_factory=list)  # counted to revalidate the plan
-    constants: list[tuple[int, Any]] = field(default_factory=list)  # required (position, value)
-    limits: list[tuple[Any, ...]] = field(default_factory=list)  # a position, then its `Allowed`
+    guards: list[tuple[int, list[Range]]] = field(default_factory=list)  # position, allowed keys
 
 
 def cached_plan(
@@ -96,6 +81,7 @@ def cached_plan(
         plan.max_documents,
         rest,
         tuple(positions),
+        sum(1 << at for at, name in enumerate(filter) if name in rest),
         plan.temporary,
     )
     parts = [(part, filter, 0) for part in plan.parts or [plan] if part.kind == "index"]
@@ -110,8 +96,8 @@ def cached_plan(
     try:
         for part, conditions, start in parts:
             _add_source(cached, part, _positions(conditions, start), values)
-    except KeyError:
-        return None  # a condition on an indexed field is nested
+    except (KeyError, SchemaError):
+        return None  # a condition on an indexed field is nested, or a guarded value has no key
     for rival in plan.rivals:
         with suppress(KeyError):  # likewise
             source = _source_of(rival, _positions(filter, 0))
@@ -126,26 +112,25 @@ def _source_of(plan: Plan, positions: Positions) -> CachedSource:
     [source] = plan.sources
     fields = source.index.fields
     found = [_positions_of(positions, path) for path, _ in fields[: plan.equals]]
-    maker = None
+    low = high = None
     if plan.equals < len(fields) and fields[plan.equals][0] in plan.limits:
-        maker = _range_maker(positions, *fields[plan.equals])
+        low, high = _bounds_of(positions, fields[plan.equals][0])
     equals = [(values.start, len(values)) for values in found]
-    return CachedSource(source.index, source.multikey, equals, plan.merged, maker)
+    return CachedSource(source.index, source.multikey, equals, plan.merged, low, high)
 
 
 def _add_source(cached: CachedPlan, plan: Plan, positions: Positions, values: list[Any]) -> None:
     """Add a plan's index and the values for which it is valid. Raises KeyError as _source_of."""
     cached.sources.append(_source_of(plan, positions))
-    cached.constants += [
-        (_positions_of(positions, path)[0], value) for path, value in plan.constants.items()
-    ]
-    fixed = {at for at, _ in cached.constants}
+    fixed = {_positions_of(positions, path)[0]: value for path, value in plan.constants.items()}
+    cached.guards += [(at, ranges_of_values([value])) for at, value in fixed.items()]
     for path, operator, allowed in plan.guards:
         found = _positions_of(positions, path, operator)
         if allowed is None:
-            cached.constants += [(at, values[at]) for at in found]
+            cached.guards += [(at, ranges_of_values([values[at]])) for at in found]
         else:
-            cached.limits += [(at, *allowed) for at in found if at not in fixed]
+            ranges = allowed.key_ranges()
+            cached.guards += [(at, ranges) for at in found if at not in fixed]
 
 
 def _positions_of(positions: Positions, path: str, operator: str = "$eq") -> range:
@@ -180,8 +165,8 @@ def _positions(filter: Mapping[str, Any], start: int) -> Positions:
     return positions
 
 
-def _range_maker(positions: Positions, path: str, direction: int) -> RangeMaker:
-    """Return the range of a field. Raises KeyError if its bounds are nested."""
+def _bounds_of(positions: Positions, path: str) -> tuple[End, End]:
+    """Return the lower and upper bound of a field. Raises KeyError if they are nested."""
     bounds = [
         (operator[:3], (found[0], operator.endswith("e")))
         for (name, operator), found in positions.items()
@@ -191,4 +176,4 @@ def _range_maker(positions: Positions, path: str, direction: int) -> RangeMaker:
         raise KeyError(path)
     low = next((bound for side, bound in bounds if side == "$gt"), None)
     high = next((bound for side, bound in bounds if side == "$lt"), None)
-    return RangeMaker(low, high, direction)
+    return low, high
