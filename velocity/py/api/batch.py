@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +19,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity._core.foreign import plain
+from velocity._core.foreign import Default, plain
 from velocity._core.limits import checked as interruptible
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
@@ -37,18 +38,33 @@ if TYPE_CHECKING:
 WRITES = ("insert", "put", "update", "replace", "delete")
 
 
-def checked(operations: Iterable[BatchOperation], kinds: tuple[str, ...]) -> list[BatchOperation]:
-    """Validate the operations and return them as a list. Errors give the position, from 0."""
+def checked(
+    operations: Iterable[BatchOperation], kinds: tuple[str, ...], default: Default | None
+) -> list[BatchOperation]:
+    """Validate the operations and return them as a list. Errors give the position, from 0.
+
+    `default` is applied here and not by each attempt, because it may consume an iterator.
+    """
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
         raise QueryError(f"operations must be an iterable of BatchOperation, got {kind}")
     result = list(interruptible(operations))
     for position, operation in enumerate(interruptible(result)):
         try:
+            if default is not None and isinstance(operation, BatchOperation):
+                result[position] = operation = _converted(operation, default)
             _check(operation, kinds)
         except VelocityError as error:
             raise error.amend(position=position) from None
     return result
+
+
+def _converted(op: BatchOperation, default: Default) -> BatchOperation:
+    fields = op.fields.fields if isinstance(op.fields, Document) else op.fields
+    given = fields, op.filter, op.array_filters
+    if (made := plain(given, default)) is given:
+        return op
+    return replace(op, fields=made[0], filter=made[1], array_filters=made[2])
 
 
 def _check(operation: BatchOperation, kinds: tuple[str, ...]) -> None:
@@ -92,7 +108,7 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
     """Apply all operations and return the version of each. A delete yields 1 if the document
     existed, else 0; an operation with a filter yields the number of documents.
     """
-    batch = checked(operations, WRITES)
+    batch = checked(operations, WRITES, db._backend.default)
     if not any(op.reads for op in batch):
         return apply_plain(db, batch, [])
     with suppress(*EDIT_FAILURES, NotFoundError, DuplicateKeyError):

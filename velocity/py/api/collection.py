@@ -34,7 +34,7 @@ from velocity._core.errors import (
     SchemaError,
     document_not_found,
 )
-from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
@@ -212,7 +212,7 @@ class Collection(MutableMapping[str, Any]):
             SchemaError: The definition is invalid, or a document cannot be indexed. Nothing was
                 changed.
         """
-        index = index_definition(fields, unique, where, name)
+        index = index_definition(fields, unique, self._plain(where), name)
         self._backend.create_index(self, index)
         return index.name
 
@@ -991,7 +991,7 @@ class Collection(MutableMapping[str, Any]):
         Raises:
             HistoryLostError: The changes after `since` are no longer available.
         """
-        return self._backend.watch(self, filter, since)
+        return self._backend.watch(self, self._plain(filter), since)
 
     # --- writes by filter ---
 
@@ -1286,6 +1286,12 @@ class Collection(MutableMapping[str, Any]):
     def _not_found(self, id: str) -> NotFoundError:
         return document_not_found(self.name, id)
 
+    def _plain(self, argument: T) -> T:
+        """Convert the values in a filter or a projection. Return anything else for validation."""
+        if isinstance(argument, Mapping):
+            argument = plain(argument, self._backend.default)
+        return argument
+
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
         return checked_filter(filter, self._backend.default)
 
@@ -1340,7 +1346,9 @@ class Collection(MutableMapping[str, Any]):
     _take = filtered_writes.take
     _update_where = filtered_writes.update_where
     _write_matches = filtered_writes.write_matches
-    _returned_part = staticmethod(returned_part)
+
+    def _returned_part(self, fields: Any) -> Callable[[Document | None], Document | None]:
+        return returned_part(self._plain(fields))
 
     # --- hooks for subclasses ---
 
@@ -1421,7 +1429,7 @@ class Collection(MutableMapping[str, Any]):
         self, fields: Any, filter: Mapping[str, Any]
     ) -> Callable[[Document], Document] | None:
         """Compile `fields` for this collection's documents, or return None to keep all fields."""
-        project = projection_of(fields, filter)
+        project = projection_of(self._plain(fields), filter)
         return None if project is None else lambda document: self._project(document, project)
 
     def _repeatable(self, read: Callable[[], T]) -> T:

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, SchemaError
-from velocity._core.foreign import plain
 from velocity.py.language.id_field import names_id
 
 if TYPE_CHECKING:
@@ -64,7 +63,6 @@ def index_definition(
     parsed = parse_fields(fields)
     if not isinstance(unique, bool):
         raise SchemaError(f"unique must be a boolean, got {type(unique).__name__}")
-    where = plain(where)
     if where is not None and not isinstance(where, Mapping):
         raise QueryError(f"where must be a filter (a dict), got {type(where).__name__}")
     if where is not None and names_id(where):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError
-from velocity._core.foreign import plain
+from velocity._core.foreign import Default, plain
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.batch import WRITES, apply_plain, checked, perform
@@ -33,9 +33,10 @@ def transact(
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
-    conditions = [checked_condition(item, position) for position, item in enumerate(compare)]
-    branches = checked(otherwise, _KINDS), checked(then, _KINDS)
-    if _needs_reading(branches):
+    default = db._backend.default
+    conditions = [checked_condition(item, at, default) for at, item in enumerate(compare)]
+    branches = checked(otherwise, _KINDS, default), checked(then, _KINDS, default)
+    if any(op.reads for branch in branches for op in branch):
         return _transact_reading(db, conditions, branches)
     while True:
         succeeded = True
@@ -55,14 +56,6 @@ def transact(
         return TransactResult(succeeded, results)
 
 
-def _needs_reading(branches: tuple[list[BatchOperation], ...]) -> bool:
-    for branch in branches:
-        for op in branch:
-            if op.reads:
-                return True
-    return False
-
-
 def _transact_reading(
     db: VelocityDB, conditions: list[Compare], branches: tuple[list[BatchOperation], ...]
 ) -> TransactResult:
@@ -77,7 +70,9 @@ def _transact_reading(
             continue
 
 
-def checked_condition(item: Compare | Mapping[str, Any], position: int) -> Compare:
+def checked_condition(
+    item: Compare | Mapping[str, Any], position: int, default: Default | None
+) -> Compare:
     where = f"compare {position}"
     if not isinstance(item, Compare) and isinstance(item, Mapping):
         unknown = [name for name in item if name not in _NAMES]
@@ -99,7 +94,7 @@ def checked_condition(item: Compare | Mapping[str, Any], position: int) -> Compa
         raise QueryError(f"{where}: at least one of fields, version and exists is required")
     if item.fields is not None and not is_object(item.fields):
         raise QueryError(f"{where}: fields must be a dict, got {type(item.fields).__name__}")
-    item = replace(item, fields=plain(item.fields), version=plain(item.version))
+    item = replace(item, fields=plain(item.fields, default), version=plain(item.version))
     if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
         raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
     if not isinstance(item.exists, (bool, type(None))):

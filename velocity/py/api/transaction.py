@@ -321,7 +321,7 @@ class Transaction:
             changes: Any = plain(fields, self._db._backend.default)
         else:
             changes = self._object("fields", fields)
-        change = read_update(changes, None, array_filters)
+        change = read_update(changes, None, plain(array_filters, self._db._backend.default))
         if upsert and self._document(collection, id) is None:
             return self._write("insert", collection, id, new_document({ID: id}, change).fields, ttl)
         return self._change(collection, id, change, ttl)
@@ -457,8 +457,9 @@ class Transaction:
         written = self._written.get(collection)
         if not written:
             return handle.find(filter, sort, limit, offset, fields)
-        compiled = Filter({} if filter is None else filter)
-        project, page = projection_of(fields, filter or {}), Page(sort, limit, offset)
+        filter = handle._plain_filter(filter)
+        compiled = Filter(filter)
+        project, page = projection_of(handle._plain(fields), filter), Page(sort, limit, offset)
         replaced = sum(self._read.get((collection, id), True) is not None for id in written)
         found, complete = page.stored(partial(handle.find, filter), written, replaced)
         found += [
@@ -508,10 +509,12 @@ class Transaction:
         """
         if timeout is not None:
             return within(timeout, self.count, collection, filter)
-        total = self._db._traced(self._observed(collection)).count(filter)
+        handle = self._db._traced(self._observed(collection))
+        filter = handle._plain_filter(filter)
+        total = handle.count(filter)
         written = self._written.get(collection)
         if written:
-            compiled = Filter({} if filter is None else filter)
+            compiled = Filter(filter)
             for id, document in written.items():
                 before = self._first_read(collection, id)
                 total += _matches(document, compiled) - _matches(before, compiled)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import ColumnsBase, monitored_query, selector
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.limits import remaining, unlimited
+from velocity._core.limits import checked, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level, SearchFields
 from velocity.py.embedded.metadata import read_metadata
@@ -71,6 +71,11 @@ class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # 
     ) -> Callable[[Document], Document] | None:
         return selector(self, fields) or super()._projector(fields, filter)
 
+    def _parts(self, documents: list[Document], fields: Any, filter: Any) -> list[Document]:
+        """Apply a projection that the core cannot."""
+        project = super()._projector(fields, self._plain_filter(filter))
+        return documents if project is None else [project(each) for each in checked(documents)]
+
     def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
         result: T = monitored_query(self, name, run, query)
         return result
@@ -85,10 +90,11 @@ class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # 
 
         if not isinstance(filter, Mapping):
             return self, filter
+        filter = self._plain(filter)
         if names_needed(fields) is None:  # a copy would lose the collection's order of fields
             copies = names_id(filter)  # encoded documents have no "_id"
         else:
-            copies = not self._prefers_scan(self._plain_filter(filter))
+            copies = not self._prefers_scan(filter)
         return super()._columnar(call, filter, fields) if copies else (self, filter)
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:

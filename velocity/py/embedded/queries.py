@@ -20,12 +20,12 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import NotFoundError, VelocityError
 from velocity._core.filter import Filter
-from velocity._core.limits import checked, held
+from velocity._core.limits import held
 from velocity.py.embedded.indexes import ready_indexes
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.language.projections import projection_of, selection_of
+from velocity.py.language.projections import selection_of
 from velocity.py.monitoring.call_stats import report_slow_query
 
 if TYPE_CHECKING:
@@ -44,13 +44,6 @@ class EmbeddedQueries(QueryBase):
     __slots__ = ()
 
     _selection_of = staticmethod(selection_of)
-
-    def _parts(self, documents: list[Document], fields: Any, filter: Any) -> list[Document]:
-        """Apply a projection that the core cannot."""
-        project = projection_of(fields, checked_filter(filter, self._engine.default))
-        if project is None:
-            return documents
-        return [self._with_fields(each, project(each)) for each in checked(documents)]
 
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
         documents = self._query(

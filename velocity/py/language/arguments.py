@@ -23,7 +23,7 @@ def has_operators(value: Any) -> bool:
     return any(isinstance(name, str) and name.startswith("$") for name in value)
 
 
-def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, Any]:
+def checked_filter(filter: Any, default: Default | None) -> Mapping[str, Any]:
     """Return the filter as a mapping, with foreign values converted. None is the empty filter."""
     if filter is None:
         return {}
@@ -33,7 +33,7 @@ def checked_filter(filter: Any, default: Default | None = None) -> Mapping[str, 
     return converted
 
 
-def checked_update(update: Any, default: Default | None = None) -> Mapping[str, Any]:
+def checked_update(update: Any, default: Default | None) -> Mapping[str, Any]:
     """Return the update as a mapping, using a Document's current `fields`. Raises QueryError."""
     converted = plain(update.fields if isinstance(update, Document) else update, default)
     if not isinstance(converted, Mapping):

@@ -135,7 +135,7 @@ class Validator:
             yield kind, self._empty, id, fields, ttl, expected
 
     def _operations(self, operations: Any, kinds: tuple[str, ...]) -> Iterator[Op]:
-        ops = list(checked(_ordered(operations), kinds))
+        ops = list(checked(_ordered(operations), kinds, None))
         _check_growth(op.fields for op in ops if op.kind == "update" and has_operators(op.fields))
         for op in ops:
             check = self._update if op.kind == "update" else self._put
@@ -143,7 +143,7 @@ class Validator:
 
     def _transact(self, compare: Any = (), then: Any = (), otherwise: Any = ()) -> Iterator[Op]:
         for position, item in enumerate(_ordered(compare)):
-            condition = checked_condition(item, position)
+            condition = checked_condition(item, position, None)
             yield from self._put(condition.id, condition.fields or {})
         for branch in (then, otherwise):
             yield from self._operations(branch, (*WRITES, "get"))
