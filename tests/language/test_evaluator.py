@@ -29,8 +29,8 @@ IN_ID_ORDER = {"$sort": {"_id": 1}}
 @contextmanager
 def python_only():
     with (
-        patch.object(aggregation, "compile_group", return_value=None),
-        patch.object(aggregation, "compile_reshaping", return_value=None),
+        patch.object(pipelines, "compile_group", return_value=None),
+        patch.object(pipelines, "compile_reshaping", return_value=None),
         patch.object(pipelines, "count_in_batches", return_value=None),
         patch.object(document_operators._Expression, "code", return_value=None),
     ):

@@ -9,6 +9,8 @@ import pytest
 
 from support.waiting import DEADLINE, run_async
 from velocity import BatchOperation, Compare
+from velocity.aio import AsyncVelocityDB
+from velocity.py.runtime.runner import Runner
 
 OLD, NEW = UUID(int=1), UUID(int=2)
 MATCH = {"owner": OLD}
@@ -174,8 +176,10 @@ def test_a_queue(db):
 
 @pytest.mark.needs("atomic")
 def test_asyncio(scratch):
+    opened = scratch.open(default=default)
+
     async def main():
-        db = await scratch.open_async(default=default)
+        db = AsyncVelocityDB(opened, Runner())
         jobs = await db.create_collection("jobs")
         for update, filters in UPDATES.values():
             await jobs.put("a", {"owner": OLD, "tags": [OLD]})

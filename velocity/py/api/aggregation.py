@@ -2,36 +2,28 @@
 
 All stages are compiled before anything is read, so one invalid stage rejects the pipeline.
 Documents then stream through them. A leading $match, $sort and $limit are planned like `find`;
-the core's evaluator runs as many of the following stages as it can.
+the collection runs as many of the following stages as it can.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakSet
 
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.foreign import plain
 from velocity._core.limits import held
 from velocity.py.api.dry_run import validate_documents
-from velocity.py.embedded.pipelines import NativeGroup, as_fields, reshaped, scan_groups
-from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
-from velocity.py.language.aggregate.simple_group import simple_group
 from velocity.py.language.aggregate.stages import Count, Limit, Match, Skip, SortStage, TopSort
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields
-from velocity.py.language.native.stages import (
-    Grouping,
-    NativeStages,
-    compile_group,
-    compile_reshaping,
-)
+from velocity.py.language.id_field import ID
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
@@ -41,7 +33,10 @@ if TYPE_CHECKING:
 # Stages that pass documents through unchanged, so the results share no objects.
 _PASS_THROUGH = (Match, SortStage, TopSort, Skip, Limit)
 
-_SCANNED_MIN = 100  # documents; fewer are grouped in id order, which then costs no more
+_SUMMARIES = (Group, SortByCount, Count)
+
+S = TypeVar("S")
+PushedDown = tuple[Iterable[Fields], list[Stage]]  # the output of some stages, and the other stages
 
 
 class _Collections:
@@ -77,8 +72,8 @@ class _Collections:
         collection = self.existing(name) if name else None
         if collection is None:
             return run_stages(stages, ())
-        start = _Start(collection, stages, self)
-        return run_stages(start.rest, start.output)
+        rows, rest = PipelineInput(collection, stages, self).start()
+        return run_stages(rest, rows)
 
     def values(self, name: str) -> Iterable[Document]:
         collection = self.existing(name)
@@ -133,9 +128,9 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, Non
 def _results(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
     database = _Collections(collection)
     try:
-        start = _Start(collection, database.compile(pipeline), database)
-        results = run_stages(start.rest, start.output)
-        if all(isinstance(stage, _PASS_THROUGH) for stage in start.rest):
+        rows, rest = PipelineInput(collection, database.compile(pipeline), database).start()
+        results = run_stages(rest, rows)
+        if all(isinstance(stage, _PASS_THROUGH) for stage in rest):
             yield from results
         else:
             yield from map(copied, results)  # so that no object is shared
@@ -152,112 +147,66 @@ def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
 
 def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
     database = _Collections(collection)
-    start = _Start(collection, database.compile(pipeline), database)
+    input = PipelineInput(collection, database.compile(pipeline), database)
+    _, rest = input.start()
     report = collection._explain(
-        start.filter, start.order or None, start.order, start.skip, start.limit
+        input.filter, input.order or None, input.order, input.skip, input.limit
     )
     names = [name for stage in pipeline for name in stage]
-    end = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in start.rest)
-    split = end - start.streamed
+    end = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in rest)
+    taken = input.stages[: len(input.stages) - len(rest)]
+    split = end if taken and isinstance(taken[-1], _SUMMARIES) else end - len(taken)
     stages = {
         "pushed_down": names[:split],
         "remaining": names[split:],
-        "native": names[:end] if isinstance(collection, EmbeddedQueries) else [],
+        "native": names[:end] if collection._runs_in_core else [],
     }
     return {**report, "pipeline": stages}
 
 
-class _Start:
-    """The leading stages of a pipeline that a collection runs itself. `output` is their output, and
-    `rest` the other stages. A count or a group is computed at once.
-    """
+class PipelineInput:
+    """The leading $match, $sort, $skip and $limit of a pipeline, as a query of its collection."""
 
     def __init__(self, collection: Collection, stages: list[Stage], database: _Collections) -> None:
-        self._collection, self._database = collection, database
-        self.rest = list(stages)
-        self.filter = _pop_filter(self.rest)
-        self.order, self.skip, self.limit = _pop_sort_and_slice(self.rest)
-        self._is_sliced = bool(self.order or self.skip or self.limit is not None)
-        self.streamed = 0  # the number of stages that the core applies to the query's result
-        summary = self._summary()
-        self.output: Iterable[Fields] = self._streamed() if summary is None else summary
+        self._collection, self.database = collection, database
+        self.stages = list(stages)  # those after the query
+        self.filter = _pop_filter(self.stages)
+        self.order, self.skip, self.limit = _pop_sort_and_slice(self.stages)
+        self.is_sliced = bool(self.order or self.skip or self.limit is not None)
+        self.is_in_id_order = not self.filter and not self.is_sliced
 
-    def _documents(self) -> Iterable[Document]:
-        if not self.filter and not self._is_sliced:
+    def documents(self) -> Iterable[Document]:
+        if self.is_in_id_order:
             return self._collection.values()
         found = self._collection._stream(
             "aggregate", self.filter, self.order, self.skip, self.limit
         )
-        self._database.streams.add(found)
+        self.database.streams.add(found)
         return found
 
-    def _summary(self) -> list[Fields] | None:
-        """Remove the stages up to a group or a count that the collection can compute, and return
-        their output.
-        """
-        collection, first = self._collection, self.rest[0] if self.rest else None
-        summary, count = None, 1
-        if isinstance(first, Count) and not self._is_sliced:
-            summary = first.result(collection.count(self.filter))
-        elif isinstance(collection, EmbeddedQueries):
-            by_id = not self.filter and not self._is_sliced
-            native = compile_group(self.rest, self._database.now, self._may_join, by_id)
-            if native is not None:
-                summary, count = self._native_summary(collection, native), len(native.stages)
-        elif isinstance(first, Group) and not self._is_sliced:
-            simple = simple_group(first)
-            if simple is not None and collection._prefers_scan(self.filter):
-                summary = collection._group(self.filter or None, *simple)
-        if summary is not None:
-            del self.rest[:count]
-        return summary
+    def start(self) -> PushedDown:
+        """Let the collection run the stages that it can. A count or a group is computed at once."""
+        stages = self.stages
+        if stages and isinstance(stages[0], Count) and not self.is_sliced:
+            return stages[0].result(self._collection.count(self.filter)), stages[1:]
+        return self._collection._push_down(self, stages) or (as_fields(self.documents()), stages)
 
-    def _native_summary(
-        self, collection: EmbeddedQueries, native: NativeStages
-    ) -> list[Fields] | None:
-        groups, foreign = None, self._database.values
-        if self._may_scan(collection, native):
-            groups = scan_groups(collection, self.filter, native, foreign)
-        if groups is None:
-            groups = NativeGroup(collection, native, foreign).of_documents(self._documents())
-        last = native.stages[-1]
-        if groups is None or isinstance(last, Group):
-            return groups
-        if isinstance(last, SortByCount):
-            return last.result(groups)
-        assert isinstance(last, Count)
-        return last.result(sum(group["count"] for group in groups))
-
-    def _may_scan(self, collection: EmbeddedQueries, native: NativeStages) -> bool:
-        """Whether a scan in any order is the best way to read the input of a group."""
-        assert isinstance(native.result, Grouping)
-        if self._is_sliced:
-            return False
-        if not self.filter:  # the alternative is id order
-            return not native.result.is_ordered and len(collection) >= _SCANNED_MIN
-        if native.result.is_ordered:  # keep the order of an index
-            return collection._plan_of(self.filter, None).kind == "scan"
-        return collection._prefers_scan(self.filter)
-
-    def _may_join(self, name: str, path: str) -> bool:
+    def may_join(self, name: str, path: str) -> bool:
         """Whether to load a foreign collection, rather than look documents up in its index."""
-        lookups = self._database.size(name) // INDEX_LOOKUP_COST
-        if not lookups or not self._database.is_indexed(name, path):
+        lookups = self.database.size(name) // INDEX_LOOKUP_COST
+        if not lookups or not self.database.is_indexed(name, path):
             return True
         if self.limit is not None and self.limit < lookups:
             return False
         return self._collection.count(self.filter) >= lookups
 
-    def _streamed(self) -> Iterable[Fields]:
-        """Remove the stages that the core can apply to each document, and return their output."""
-        collection = self._collection
-        if isinstance(collection, EmbeddedQueries):
-            native = compile_reshaping(self.rest, self._database.now)
-            if native is not None:
-                self.streamed = len(native.stages)
-                del self.rest[: self.streamed]
-                return reshaped(collection, native, self._documents())
-        return as_fields(self._documents())
+
+def as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
+    """Convert documents to the input of stages."""
+    for document in documents:
+        fields = {ID: document.id, **document.to_dict()}
+        fields[ID] = document.id  # overrides a stored field of that name
+        yield fields
 
 
 def _pop_filter(stages: list[Stage]) -> Mapping[str, Any]:
@@ -271,15 +220,11 @@ def _pop_filter(stages: list[Stage]) -> Mapping[str, Any]:
 
 def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:
     """Remove the leading sort, skip and limit stages, and return (order, skip, limit)."""
-    order: Order = ()
-    if stages and isinstance(stages[0], TopSort):
-        top = stages.pop(0)
-        return top.sort.order, 0, top.count  # type: ignore[attr-defined]  # a TopSort
-    if stages and isinstance(stages[0], SortStage):
-        order = stages.pop(0).order  # type: ignore[attr-defined]  # a SortStage
-    skip, limit = 0, None
-    if stages and isinstance(stages[0], Skip):
-        skip = stages.pop(0).count  # type: ignore[attr-defined]  # a Skip
-    if stages and isinstance(stages[0], Limit):
-        limit = stages.pop(0).count  # type: ignore[attr-defined]  # a Limit
-    return order, skip, limit
+    if top := _pop(stages, TopSort):
+        return top.sort.order, 0, top.count
+    sort, skip, limit = _pop(stages, SortStage), _pop(stages, Skip), _pop(stages, Limit)
+    return sort.order if sort else (), skip.count if skip else 0, limit.count if limit else None
+
+
+def _pop(stages: list[Stage], kind: type[S]) -> S | None:
+    return cast(S, stages.pop(0)) if stages and isinstance(stages[0], kind) else None

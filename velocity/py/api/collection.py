@@ -1,7 +1,8 @@
 """Collection: the public methods of a collection, implemented on the primitives of a Backend.
 
 A backend's handles are subclasses. They may override a method to push it down, as the
-embedded engine does with C methods (embedded/collection.py), or one of the hooks at the end.
+embedded engine does with C methods (embedded/collection.py), or one of the hooks at the end and in
+interface.py.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import (
     Callable,
-    Generator,
     ItemsView,
     Iterable,
     Iterator,
@@ -17,7 +17,6 @@ from collections.abc import (
     Mapping,
     MutableMapping,
     Sequence,
-    Set,
     ValuesView,
 )
 from contextlib import AbstractContextManager, closing
@@ -34,12 +33,12 @@ from velocity._core.errors import (
     SchemaError,
     document_not_found,
 )
-from velocity._core.foreign import Fields, TimeToLive, plain
+from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api import filtered_writes
-from velocity.py.api.backend import Backend, Op, unsupported
+from velocity.py.api.backend import Op
 from velocity.py.api.bulk import (
     apply_to,
     delete_all,
@@ -52,19 +51,18 @@ from velocity.py.api.bulk import (
 from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
 from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
 from velocity.py.api.indexes import IndexFields, index_definition
-from velocity.py.api.methods import Call, Method, Timeout, intercepted
+from velocity.py.api.interface import QueryExecutor, SearchFields
+from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.api.swap import checked_swap, value_of
 from velocity.py.language.arguments import (
-    Sort,
     SortOrder,
     checked_count,
-    checked_filter,
     has_operators,
     id_range,
     sort_of,
 )
 from velocity.py.language.id_field import ID
-from velocity.py.language.projections import Project, part_of, projection_of, returned_part
+from velocity.py.language.projections import returned_part
 from velocity.py.records.enums import Consistency, choices
 from velocity.py.runtime.threads import native_lock
 from velocity.py.values.ids import new_id
@@ -83,14 +81,13 @@ T = TypeVar("T")
 Level = Consistency | str | None
 Filter = Mapping[str, Any] | None
 Objects = Sequence[Mapping[str, Any]]
-SearchFields = str | Iterable[str] | Mapping[str, float] | None
 
 REQUIRED: Any = object()  # pop has no default
 
 _upserting: AbstractContextManager[object] = native_lock()
 
 
-class Collection(MutableMapping[str, Any]):
+class Collection(QueryExecutor, MutableMapping[str, Any]):
     """A named set of documents, each with a unique string id.
 
     Get a collection with `db["users"]` or `db.create_collection("users")`. It is a mutable mapping
@@ -114,8 +111,6 @@ class Collection(MutableMapping[str, Any]):
     """
 
     __slots__ = ()
-
-    _backend: Backend
 
     def __repr__(self) -> str:
         return f"<velocity.Collection {self.name!r}, {self.consistency.value}>"
@@ -1286,15 +1281,6 @@ class Collection(MutableMapping[str, Any]):
     def _not_found(self, id: str) -> NotFoundError:
         return document_not_found(self.name, id)
 
-    def _plain(self, argument: T) -> T:
-        """Convert the values in a filter or a projection. Return anything else for validation."""
-        if isinstance(argument, Mapping):
-            argument = plain(argument, self._backend.default)
-        return argument
-
-    def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        return checked_filter(filter, self._backend.default)
-
     def _write_one(
         self, kind: str, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
     ) -> int:
@@ -1352,37 +1338,6 @@ class Collection(MutableMapping[str, Any]):
 
     # --- hooks for subclasses ---
 
-    @property
-    @abstractmethod
-    def _number(self) -> int:
-        """Distinguishes the collection from earlier and later ones of the same name."""
-
-    @property
-    def _wire_number(self) -> int:
-        """The `_number` for clients, which get one number from all nodes of a cluster."""
-        return self._number
-
-    @property
-    @abstractmethod
-    def _stale(self) -> bool:
-        """Whether VelocityDB must ask the backend for a new handle of this name."""
-
-    _intercepts = True  # whether public calls go through `_intercept`
-
-    def _intercept(
-        self,
-        method: Method,
-        function: Callable[..., Any],
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-    ) -> Any:
-        return self._backend.intercept(Call(method, self, args, kwargs, function))
-
-    def _transaction_scope(self) -> str | None:
-        """Return the scope that all collections of a transaction must share, or raise if this
-        collection cannot be used in a transaction."""
-        return None
-
     def _job_store(self) -> JobStore:
         """Return a new object for the queue operations on this collection."""
         from velocity.py.api.queue.store import JobStore
@@ -1404,40 +1359,10 @@ class Collection(MutableMapping[str, Any]):
         self._check_level(consistency, False)
         return *id_range(prefix, start, end), bool(reverse), most
 
-    def _count(self, filter: Mapping[str, Any]) -> int:
-        return len(self._backend.find(self, filter))
-
-    def _stream(
-        self,
-        call: str,
-        filter: Mapping[str, Any],
-        order: Sort = (),
-        skip: int = 0,
-        limit: int | None = None,
-        names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
-        """Yield the result of a query for the method `call`, which needs no list of it. With
-        `names`, the documents may lack all other fields."""
-        yield from self._backend.find(self, filter, order or None, skip, limit)
-
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         """Return the source of a cursor. `query` is as for LocalBatches."""
         self._check_level(consistency, False)
         return LocalBatches(self, query, size)
-
-    def _projector(
-        self, fields: Any, filter: Mapping[str, Any]
-    ) -> Callable[[Document], Document] | None:
-        """Compile `fields` for this collection's documents, or return None to keep all fields."""
-        project = projection_of(self._plain(fields), filter)
-        return None if project is None else lambda document: self._project(document, project)
-
-    def _repeatable(self, read: Callable[[], T]) -> T:
-        """Enclose the uses of `_stream` and `_group`. A backend that cannot finish one may call
-        `read` again, so it must write nothing before they have ended."""
-        return read()
-
-    _join_batch = 1  # the number of documents for which $lookup fetches the matches at once
 
     def _observed(self) -> tuple[Collection, Any]:
         """Return a handle for searches, and the `expected` of a condition "unchanged" that fails if
@@ -1447,11 +1372,6 @@ class Collection(MutableMapping[str, Any]):
     def _upsert_lock(self) -> AbstractContextManager[object] | None:
         """Held from an upsert's last search to its insert. None if the backend has no such lock."""
         return _upserting
-
-    @property
-    def _sharded(self) -> bool:
-        """False if the collection was kept on one shard of a sharded database."""
-        return True
 
     def _ids(self) -> list[str]:
         return list(self)
@@ -1471,47 +1391,6 @@ class Collection(MutableMapping[str, Any]):
     def _edit_program(self, update: Any) -> Any:
         """Return the fields of an "edit" operation, or None if the backend cannot apply one."""
         return None
-
-    def _project(self, document: Document, project: Project) -> Document:
-        return part_of(document, project)
-
-    def _group(
-        self,
-        filter: Mapping[str, Any] | None,
-        key: str | dict[str, str] | None,
-        paths: list[str],
-        fields: list[tuple[str, str, int, Any]],
-    ) -> list[dict[str, Any]] | None:
-        """Run a simple $group (simple_group.py) on the backend's server, or return None."""
-        return None
-
-    def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
-        """Whether `_group` is faster than finding the matches first."""
-        return False
-
-    @property
-    def _evicts(self) -> bool:
-        """Whether documents are deleted when the cache is full."""
-        return False
-
-    def _sibling(self, name: str) -> Collection:
-        """Another collection, for the stages of a pipeline."""
-        return self._backend.collection(name)
-
-    def _check_output(self, name: str) -> None:
-        """Raise if $out and $merge may not write to that collection."""
-
-    def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
-        """Return run(query), counted in the call statistics and the slow query log."""
-        return run(query)
-
-    def _explain(
-        self, filter: Mapping[str, Any], sort: Any, order: Any, skip: int, limit: int | None
-    ) -> dict[str, Any]:
-        raise unsupported("explain")
-
-    def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
-        raise unsupported("search")
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnsBase, Filter]:
         """An engine's collection that has the matching documents, and the filter left to apply."""

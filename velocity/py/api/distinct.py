@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.filter import Filter
 from velocity._core.limits import Meter, checked
-from velocity.py.embedded.pipelines import distinct_values
-from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID, names_id
@@ -37,16 +35,9 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
 
 
 def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
-    """Return the values at a path, possibly with duplicates. The core groups them unless the path
-    crosses a list, or an index selects few documents.
-    """
+    """Return the values at a path, possibly with duplicates."""
     if field.partition(".")[0] != ID and not names_id(filter):
-        groups = None
-        if not isinstance(collection, EmbeddedQueries):
-            groups = collection._group(filter or None, field, [field], [])
-        elif collection._prefers_scan(filter):
-            groups = distinct_values(collection, field, filter)
-        if groups is not None:
+        if (groups := collection._distinct(field, filter)) is not None:
             values = [group[ID] for group in groups]
             if None not in values:
                 return values

@@ -14,7 +14,8 @@ from velocity._core.engine import ColumnsBase, monitored_query, selector
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
-from velocity.py.api.collection import Collection, Filter, Level, SearchFields
+from velocity.py.api.collection import Collection, Filter, Level
+from velocity.py.api.interface import SearchFields
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID, names_id

@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator, take_batch
 from velocity._core.errors import QueryError
-from velocity.py.language.aggregate.registry import Context, run_stages
+from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
+from velocity.py.language.aggregate.group import Group, SortByCount
+from velocity.py.language.aggregate.registry import Context, Stage, run_stages
 from velocity.py.language.aggregate.stages import Count, Match
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.values import MISSING, Fields
-from velocity.py.language.id_field import ID
 from velocity.py.language.native.program import (
     Op,
     Program,
@@ -24,23 +25,63 @@ from velocity.py.language.native.program import (
     encoded_path,
     encoded_value,
 )
-from velocity.py.language.native.stages import Grouping, NativeStages, Reshaping, compile_group
+from velocity.py.language.native.stages import (
+    Grouping,
+    NativeStages,
+    Reshaping,
+    compile_group,
+    compile_reshaping,
+)
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
     from velocity.py.embedded.queries import EmbeddedQueries
 
 _FIRST_BATCH = 8  # documents; a later stage may need only a few
+_SCANNED_MIN = 100  # documents; fewer are grouped in id order, which then costs no more
 
 Foreign = Callable[[str], Iterable[Document]]  # the documents of the collection with this name
 
 
-def as_fields(documents: Iterable[Document]) -> Iterator[Fields]:
-    """Convert documents to the input of stages."""
-    for document in documents:
-        fields = {ID: document.id, **document.to_dict()}
-        fields[ID] = document.id  # overrides a stored field of that name
-        yield fields
+def push_down(
+    collection: EmbeddedQueries, input: PipelineInput, stages: list[Stage]
+) -> PushedDown | None:
+    """Run the stages up to a group or a count, or else those that apply to each document."""
+    native = compile_group(stages, input.database.now, input.may_join, input.is_in_id_order)
+    if native is not None and (rows := _summary(collection, input, native)) is not None:
+        return rows, stages[len(native.stages) :]
+    if (native := compile_reshaping(stages, input.database.now)) is not None:
+        return reshaped(collection, native, input.documents()), stages[len(native.stages) :]
+    return None
+
+
+def _summary(
+    collection: EmbeddedQueries, input: PipelineInput, native: NativeStages
+) -> list[Fields] | None:
+    groups, foreign = None, input.database.values
+    if _may_scan(collection, input, native):
+        groups = scan_groups(collection, input.filter, native, foreign)
+    if groups is None:
+        groups = NativeGroup(collection, native, foreign).of_documents(input.documents())
+    last = native.stages[-1]
+    if groups is None or isinstance(last, Group):
+        return groups
+    if isinstance(last, SortByCount):
+        return last.result(groups)
+    assert isinstance(last, Count)
+    return last.result(sum(group["count"] for group in groups))
+
+
+def _may_scan(collection: EmbeddedQueries, input: PipelineInput, native: NativeStages) -> bool:
+    """Whether a scan in any order is the best way to read the input of a group."""
+    assert isinstance(native.result, Grouping)
+    if input.is_sliced:
+        return False
+    if not input.filter:  # the alternative is id order
+        return not native.result.is_ordered and len(collection) >= _SCANNED_MIN
+    if native.result.is_ordered:  # keep the order of an index
+        return collection._plan_of(input.filter, None).kind == "scan"
+    return collection._prefers_scan(input.filter)
 
 
 def _batches(documents: Iterable[Document]) -> Iterator[list[Document]]:

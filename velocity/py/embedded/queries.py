@@ -29,9 +29,11 @@ from velocity.py.language.projections import selection_of
 from velocity.py.monitoring.call_stats import report_slow_query
 
 if TYPE_CHECKING:
+    from velocity.py.api.aggregation import PipelineInput, PushedDown
     from velocity.py.embedded.planner.index_use import UsableIndex
     from velocity.py.embedded.planner.plan import Plan, Planner
     from velocity.py.embedded.streams import Test
+    from velocity.py.language.aggregate.registry import Stage
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
 EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays its setup
@@ -43,6 +45,7 @@ class EmbeddedQueries(QueryBase):
 
     __slots__ = ()
 
+    _runs_in_core = True
     _selection_of = staticmethod(selection_of)
 
     def _find_first(self, filter: Any, sort: Any) -> Document | None:
@@ -211,6 +214,16 @@ class EmbeddedQueries(QueryBase):
 
             found = count_in_batches(self, filter)
         return self._count_plan(plan, compiled) if found is None else found
+
+    def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
+        from velocity.py.embedded.pipelines import push_down
+
+        return push_down(self, input, stages)
+
+    def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
+        from velocity.py.embedded.pipelines import distinct_values
+
+        return distinct_values(self, path, filter) if self._prefers_scan(filter) else None
 
     def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         """Return whether a full scan in the core is the best way to evaluate the filter: it has no

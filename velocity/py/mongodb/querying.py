@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity.py.language.aggregate.simple_group import SimpleGroup
+from velocity.py.language.aggregate.group import Group
+from velocity.py.language.aggregate.simple_group import SimpleGroup, simple_group
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import id_range
@@ -24,6 +25,8 @@ from velocity.py.storage.primitives import Record
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
+    from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.language.aggregate.registry import Stage
     from velocity.py.mongodb.backend import MongoBackend
 
 T = TypeVar("T")
@@ -79,17 +82,15 @@ class QueryingCollection(StorageCollection):
     def _repeatable(self, read: Callable[[], T]) -> T:
         return snapshots.repeating(read)
 
-    def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
-        return True  # MongoDB chooses between a scan and an index
+    def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
+        if input.is_sliced or not stages or not isinstance(stages[0], Group):
+            return None
+        simple = simple_group(stages[0])
+        rows = None if simple is None else groups.group(Query(self._source, input.filter), simple)
+        return None if rows is None else (rows, stages[1:])
 
-    def _group(
-        self,
-        filter: Mapping[str, Any] | None,
-        key: str | dict[str, str] | None,
-        paths: list[str],
-        fields: list[tuple[str, str, int, Any]],
-    ) -> list[dict[str, Any]] | None:
-        return groups.group(Query(self._source, filter or {}), SimpleGroup(key, paths, fields))
+    def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
+        return groups.group(Query(self._source, filter), SimpleGroup(path, [path], []))
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

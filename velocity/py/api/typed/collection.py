@@ -30,10 +30,10 @@ from velocity.py.api.collection import (
     Level,
     Objects,
     ScannedValues,
-    SearchFields,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
 from velocity.py.api.indexes import IndexFields
+from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed.claims import Claim, Upsert, run_as, take
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given

@@ -1,0 +1,154 @@
+"""The internal interface of a collection's handle, which complements that of its Backend.
+
+Other packages may use the members that are declared here, as well as `VelocityDB._backend`,
+`VelocityDB._handle` and a document's commit timestamp, `Document._stamp`. These are base classes
+because a typing.Protocol would slow down `isinstance` on every handle.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Generator, Iterable, Mapping, Set
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from velocity._core.document import Document
+from velocity._core.foreign import plain
+from velocity.py.api.backend import Backend, unsupported
+from velocity.py.api.methods import Call, Method
+from velocity.py.language.arguments import Sort, checked_filter
+from velocity.py.language.projections import Project, part_of, projection_of
+
+if TYPE_CHECKING:
+    from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.api.collection import Collection
+    from velocity.py.language.aggregate.registry import Stage
+    from velocity.py.records.search_hit import SearchHit
+
+T = TypeVar("T")
+SearchFields = str | Iterable[str] | Mapping[str, float] | None
+
+
+class Handle(ABC):
+    """The identity of a collection, the route of its calls, and the conversion of arguments."""
+
+    __slots__ = ()
+    _backend: Backend
+
+    @property
+    @abstractmethod
+    def _number(self) -> int:
+        """Distinguishes the collection from earlier and later ones of the same name."""
+
+    @property
+    def _wire_number(self) -> int:
+        """The `_number` for clients, which get one number from all nodes of a cluster."""
+        return self._number
+
+    @property
+    @abstractmethod
+    def _stale(self) -> bool:
+        """Whether VelocityDB must ask the backend for a new handle of this name."""
+
+    @property
+    def _sharded(self) -> bool:
+        """False if the collection was kept on one shard of a sharded database."""
+        return True
+
+    @property
+    def _evicts(self) -> bool:
+        """Whether documents are deleted when the cache is full."""
+        return False
+
+    _intercepts = True  # whether public calls go through `_intercept`
+
+    def _intercept(
+        self,
+        method: Method,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> Any:
+        return self._backend.intercept(Call(method, self, args, kwargs, function))
+
+    def _transaction_scope(self) -> str | None:
+        """Return the scope that all collections of a transaction must share, or raise if this
+        collection cannot be used in a transaction."""
+        return None
+
+    def _plain(self, argument: T) -> T:
+        """Convert the values in a filter or a projection. Return anything else for validation."""
+        if isinstance(argument, Mapping):
+            argument = plain(argument, self._backend.default)
+        return argument
+
+    def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
+        return checked_filter(filter, self._backend.default)
+
+
+class QueryExecutor(Handle):
+    """Runs queries with checked arguments. A backend overrides what it can push down."""
+
+    __slots__ = ()
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        return len(self._backend.find(cast("Collection", self), filter))
+
+    def _stream(
+        self,
+        call: str,
+        filter: Mapping[str, Any],
+        order: Sort = (),
+        skip: int = 0,
+        limit: int | None = None,
+        names: Set[str] | None = None,
+    ) -> Generator[Document, None, None]:
+        """Yield the result of a query for the method `call`, which needs no list of it. With
+        `names`, the documents may lack all other fields."""
+        yield from self._backend.find(cast("Collection", self), filter, order or None, skip, limit)
+
+    def _repeatable(self, read: Callable[[], T]) -> T:
+        """Enclose the uses of `_stream` and `_push_down`. A backend that cannot finish one may
+        call `read` again, so it must write nothing before they have ended."""
+        return read()
+
+    def _projector(
+        self, fields: Any, filter: Mapping[str, Any]
+    ) -> Callable[[Document], Document] | None:
+        """Compile `fields` for this collection's documents, or return None to keep all fields."""
+        project = projection_of(self._plain(fields), filter)
+        return None if project is None else lambda document: self._project(document, project)
+
+    def _project(self, document: Document, project: Project) -> Document:
+        return part_of(document, project)
+
+    def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
+        """Return run(query), counted in the call statistics and the slow query log."""
+        return run(query)
+
+    def _explain(
+        self, filter: Mapping[str, Any], sort: Any, order: Any, skip: int, limit: int | None
+    ) -> dict[str, Any]:
+        raise unsupported("explain")
+
+    def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
+        raise unsupported("search")
+
+    def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
+        """Group the matches by a path that crosses no list, or return None to have them read."""
+        return None
+
+    # --- pipelines ---
+
+    _runs_in_core = False  # whether `explain` reports the stages that are pushed down as native
+    _join_batch = 1  # the number of documents for which $lookup fetches the matches at once
+
+    def _sibling(self, name: str) -> Collection:
+        """Another collection, for the stages of a pipeline."""
+        return self._backend.collection(name)
+
+    def _check_output(self, name: str) -> None:
+        """Raise if $out and $merge may not write to that collection."""
+
+    def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
+        """Run the first stages of a pipeline, or return None to leave all of them to Python."""
+        return None
