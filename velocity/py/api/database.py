@@ -48,7 +48,7 @@ from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
-    from velocity.py.api.queue.channel import Channel
+    from velocity.py.api.queue.channel import QueueState
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.typed.collection import TypedCollection
@@ -128,7 +128,7 @@ class VelocityDB:
         # A cluster node wraps its own backends, and there a failed lookup is routine.
         self._suggests_names = backend is None
         self._handles: dict[str, Collection] = {}
-        self._queues: dict[str, Channel] = {}
+        self._queues: dict[str, QueueState] = {}
         self._handles_lock = native_lock()  # protects both; never held across a call
         # Transactions in the core use the cached handles directly.
         self._transaction_engine = None

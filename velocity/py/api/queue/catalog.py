@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
 from velocity.py.api.queue.arguments import SECONDS_MIN, duration, integer
-from velocity.py.api.queue.channel import Channel
+from velocity.py.api.queue.channel import QueueState
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.store import ORDER, TIMED
 from velocity.py.config.settings import consistency_setting, flag_setting
@@ -53,7 +53,7 @@ def list_queues(db: VelocityDB) -> list[str]:
     return names
 
 
-def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> Channel:
+def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> QueueState:
     _reject_eventual(name, level)
     try:
         jobs = db._handle(name)
@@ -74,7 +74,7 @@ def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool)
             if not create:
                 raise _not_found(name)
             _create_indexes(db, jobs)
-        channel = Channel(db, jobs)
+        channel = QueueState(db, jobs)
         with db._handles_lock:
             if db._queues.get(name) is known:
                 db._queues[name] = channel

@@ -1,8 +1,10 @@
-"""Channel: what all Queue, Job and Lock objects of one collection share in a database handle."""
+"""QueueState: shared by the Queue, Job and Lock objects of a collection in a database handle."""
 
 from __future__ import annotations
 
+import logging
 import random
+import threading
 import time
 import weakref
 from collections.abc import Callable, Mapping, Sequence
@@ -10,17 +12,19 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.engine import Renewer, after_fork, detect_fork
 from velocity._core.errors import (
+    DatabaseClosedError,
+    NotFoundError,
+    PermissionDeniedError,
     QueryTimeoutError,
     UnavailableError,
     database_closed,
 )
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.renewal import Renewal
 from velocity.py.api.queue.store import DUE, READY, Claimed, JobStore
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.shutdown import check_main_thread
-from velocity.py.runtime.threads import native_lock
+from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -32,6 +36,9 @@ RESENDS = 3  # of a call whose outcome is unknown
 _random = random.Random()  # unaffected by the program's seed
 after_fork(_random.seed)
 random_bits = _random.getrandbits
+logger = logging.getLogger("velocity")
+
+STOP_TIMEOUT = 1.0  # seconds to wait for a renewal in progress
 
 
 def new_job_id() -> str:
@@ -56,18 +63,53 @@ class Backoff:
         self._last = time.monotonic()
 
 
-class Channel:
+class Renewal:
+    """The thread stays in the core, without the GIL, except for renewals that need Python."""
+
+    def __init__(self, store: JobStore) -> None:
+        self.renewer = Renewer()
+        self._inside = threading.local()
+        self._thread = BackgroundThread("velocity-leases", self._run, store)
+        self.renewer.wait_running()  # the caller may keep the GIL from now on
+
+    def stop(self) -> None:
+        """Also wait for the thread, which keeps the database open."""
+        self.renewer.stop()
+        if not hasattr(self._inside, "is_thread"):  # a finalizer may run in any thread
+            self._thread.join(STOP_TIMEOUT)
+
+    def _run(self, store: JobStore) -> None:
+        self._inside.is_thread, failing = True, False
+        try:
+            while (lease := store.run_renewer(self.renewer)) is not None:
+                held: bool | None = None
+                try:
+                    held = store.renew(*lease)
+                except (DatabaseClosedError, NotFoundError, PermissionDeniedError) as error:
+                    held = None if hasattr(error, "outcome") else False  # a node may resume
+                except Exception as error:
+                    if not failing:
+                        logger.warning(
+                            "cannot renew a lease in %r, retrying: %s", store.jobs.name, error
+                        )
+                failing = held is None
+                self.renewer.finish(held)
+        finally:
+            self.renewer.stop()
+
+
+class QueueState:
     """Thread-safe. It refers to its database weakly, and its threads end when it is freed."""
 
     def __init__(self, db: object, jobs: Collection) -> None:
         self.db, self.jobs = weakref.ref(db), jobs
         self._lock, self._closed = native_lock(), False
         self._reset()
-        reset_on_fork(self, Channel._reset)
+        reset_on_fork(self, QueueState._reset)
 
     _store: JobStore | None
     _renewer: Renewer | None
-    _stop_renewal: weakref.finalize[..., Channel] | None = None
+    _stop_renewal: weakref.finalize[..., QueueState] | None = None
 
     def _reset(self) -> None:
         if self._stop_renewal is not None:

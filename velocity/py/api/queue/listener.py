@@ -13,14 +13,14 @@ from types import TracebackType
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity._core.limits import Limits
-from velocity.py.api.queue.channel import Channel
+from velocity.py.api.queue.channel import QueueState
 from velocity.py.runtime.threads import native_lock
 
 
 class _Pipe:
     """A pipe, and the thread that waits for jobs while the pipe is empty."""
 
-    def __init__(self, channel: Channel, topics: list[str]) -> None:
+    def __init__(self, channel: QueueState, topics: list[str]) -> None:
         self._channel, self._topics, self._limits = channel, topics, Limits()
         is_ready = channel.wait(topics, 0, self._limits)
         self.readable, self._writable = os.pipe()
@@ -77,7 +77,7 @@ class Listener:
     listener of its own.
     """
 
-    def __init__(self, channel: Channel, topics: list[str]) -> None:
+    def __init__(self, channel: QueueState, topics: list[str]) -> None:
         self._pipe = _Pipe(channel, topics)
         self._close = weakref.finalize(self, self._pipe.close)
         self._close.atexit = False

@@ -25,7 +25,7 @@ from velocity.py.api.queue.arguments import (
     job_fields,
     timing,
 )
-from velocity.py.api.queue.channel import Backoff, Channel, new_job_id
+from velocity.py.api.queue.channel import Backoff, QueueState, new_job_id
 from velocity.py.api.queue.job import Job, JobInfo, job_of_receipt
 from velocity.py.api.queue.listener import Listener
 
@@ -51,7 +51,7 @@ class Queue:
     """
 
     def __init__(
-        self, channel: Channel, jobs: Collection, lease: int, max_attempts: int, keep: float
+        self, channel: QueueState, jobs: Collection, lease: int, max_attempts: int, keep: float
     ) -> None:
         self._channel, self._jobs = channel, jobs
         self._lease, self._max_attempts, self._keep = lease, max_attempts, keep
