@@ -1,6 +1,6 @@
 """VelocityDB: an open database on any Backend.
 
-It caches one collection handle per name, and has every method of Collection with the collection's
+It caches one entry for each collection, and has every method of Collection with the collection's
 name as the first argument.
 """
 
@@ -33,7 +33,7 @@ from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.collection import Collection
-from velocity.py.api.handles import ProxyCollection
+from velocity.py.api.handles import CollectionEntries, ProxyCollection
 from velocity.py.api.local_backends import backend_for_config
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
@@ -44,11 +44,9 @@ from velocity.py.api.transaction import DirectTransaction, Transaction
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.aliases import with_aliases
-from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
-    from velocity.py.api.queue.channel import QueueState
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.typed.collection import TypedCollection
@@ -127,9 +125,8 @@ class VelocityDB:
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
         # A cluster node wraps its own backends, and there a failed lookup is routine.
         self._suggests_names = backend is None
-        self._handles: dict[str, Collection] = {}
-        self._queues: dict[str, QueueState] = {}
-        self._handles_lock = native_lock()  # protects both; never held across a call
+        self._entries = CollectionEntries()
+        self._handles = self._entries.handles
         # Transactions in the core use the cached handles directly.
         self._transaction_engine = None
         if self._tracer is None and type(self).collection is VelocityDB.collection:
@@ -192,10 +189,9 @@ class VelocityDB:
         Closing the last handle of a data directory syncs all writes and releases the directory.
         Closing a client leaves the database open on its server.
         """
-        for channel in list(self._queues.values()):
-            channel.close()
+        self._entries.close()
         self._backend.close()
-        self._forget_handles(list(self._handles))
+        self._entries.close()  # those of concurrent lookups
 
     # --- collections ---
 
@@ -358,20 +354,11 @@ class VelocityDB:
 
     def _refresh_handle(self, name: str) -> Collection:
         """Get a handle from the backend. Keep the cached one if it is for the same collection."""
-        while True:
-            before = self._handles.get(name) if isinstance(name, str) else None
-            try:
-                handle = self._traced(self._backend.collection(name))
-            except NotFoundError as error:
-                self._suggest_name(error, name)
-                raise
-            with self._handles_lock:
-                known = self._handles.get(name)
-                if known is not None and _identity(known) == _identity(handle):
-                    return known
-                if known is before:  # else another thread changed it, and either may be older
-                    self._handles[name] = handle
-                    return handle
+        try:
+            return self._entries.refresh(name, lambda: self._traced(self._backend.collection(name)))
+        except NotFoundError as error:
+            self._suggest_name(error, name)
+            raise
 
     def _traced(self, handle: Collection) -> Collection:
         return handle if self._tracer is None else ProxyCollection(handle, self._tracer.trace)
@@ -386,11 +373,6 @@ class VelocityDB:
             return
         if len(names) <= SUGGESTIONS_MAX:
             error.amend(suggestions=similar(name, names))
-
-    def _forget_handles(self, names: list[str]) -> None:
-        with self._handles_lock:
-            for name in names:
-                self._handles.pop(name, None)
 
     def __contains__(self, name: object) -> bool:
         return name in self.list_collections()
@@ -421,7 +403,7 @@ class VelocityDB:
                     f"cannot rename {name!r}: collection {new_name!r} already exists",
                     code="collection_exists",
                 )
-        self._forget_handles([new_name])
+        self._entries.invalidate(new_name)
 
     @intercepted
     def drop_collection(self, name: str) -> None:
@@ -439,14 +421,17 @@ class VelocityDB:
     @contextmanager
     def _freeing(self, name: str) -> Iterator[None]:
         """Enclose a call after which no collection has this name."""
+        entry = self._entries.get(name)
         try:
             yield
         except NotFoundError as error:
+            self._entries.discard(name, entry)
             error.amend(remedy=None)  # which is to create the collection
             self._suggest_name(error, name)
             raise
         finally:
-            self._forget_handles([name] if isinstance(name, str) else [])
+            self._entries.invalidate(name)  # the outcome may be unknown
+        self._entries.discard(name, entry)
 
     def list_collections(self) -> list[str]:
         """Return the names of all collections, sorted."""
@@ -863,7 +848,3 @@ class VelocityDB:
 def _may_intercept(backend: type[Backend]) -> bool:
     """Without these two overrides, calls can skip the cost of Backend.intercept."""
     return backend.intercept is not Backend.intercept or backend.current is not Backend.current
-
-
-def _identity(handle: Collection) -> tuple[Backend, int]:
-    return handle._backend, handle._number

@@ -1,14 +1,19 @@
-"""Concrete Collection classes for backends that have none of their own."""
+"""General collection handles, and the cache in which a database keeps its handles."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, collection_dropped_error, database_closed
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call, Method, intercepted
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity.py.api.queue.channel import QueueState
 
 
 class CollectionHandle(Collection):
@@ -81,3 +86,84 @@ class ProxyCollection(CollectionHandle):
         kwargs: dict[str, Any],
     ) -> Any:
         return self._around(Call(method, self._inner, args, kwargs, method.invoke))
+
+
+class CollectionEntry:
+    """Owns the resources that a database holds for one collection."""
+
+    def __init__(self, handle: Collection) -> None:
+        self.handle = handle
+        self.queue: QueueState | None = None
+        self.wrappers: dict[object, Any] = {}  # the AsyncCollection of each asyncio database
+
+    def is_for(self, handle: Collection) -> bool:
+        """A forked child reaches the same collection through another backend."""
+        own = self.handle
+        return own is handle or (
+            own._number == handle._number and own._backend.current() is handle._backend.current()
+        )
+
+    def close(self, error: Callable[[], Exception]) -> None:
+        if self.queue is not None:
+            self.queue.close(error)
+
+
+class CollectionEntries:
+    """The entry of each collection name. Thread-safe."""
+
+    def __init__(self) -> None:
+        self._entries: dict[str, CollectionEntry] = {}
+        # The entries' handles that need no new lookup. The core reads this dict.
+        self.handles: dict[str, Collection] = {}
+        self.lock = native_lock()  # never held across a call
+
+    def get(self, name: object) -> CollectionEntry | None:
+        return self._entries.get(name) if isinstance(name, str) else None
+
+    def of(self, handle: Collection) -> CollectionEntry:
+        """Return a handle's entry, or a temporary one if its collection is gone."""
+        entry = self._entries.get(handle.name)
+        return entry if entry is not None and entry.is_for(handle) else CollectionEntry(handle)
+
+    def refresh(self, name: str, look_up: Callable[[], Collection]) -> Collection:
+        """Look up a name. Keep its entry if that is for the same collection, else close it."""
+        while True:
+            before = self.get(name)
+            try:
+                handle = look_up()
+            except NotFoundError:
+                self.discard(name, before)
+                raise
+            with self.lock:
+                entry = self._entries.get(name)
+                if entry is not None and entry.is_for(handle):
+                    if name not in self.handles or entry.handle._backend is not handle._backend:
+                        self.handles[name] = entry.handle = handle
+                    return entry.handle
+                if entry is not before:  # another thread changed it, and either may be older
+                    continue
+                self._entries[name], self.handles[name] = CollectionEntry(handle), handle
+            self.discard(name, before)
+            return handle
+
+    def invalidate(self, name: object) -> None:
+        """Make the next use of a name look it up."""
+        if isinstance(name, str):
+            with self.lock:
+                self.handles.pop(name, None)
+
+    def discard(self, name: str, entry: CollectionEntry | None) -> None:
+        """Close the entry of a collection that has lost this name. A newer entry stays."""
+        if entry is not None:
+            with self.lock:
+                if self._entries.get(name) is entry:
+                    del self._entries[name]
+                    self.handles.pop(name, None)
+            entry.close(partial(collection_dropped_error, name))
+
+    def close(self) -> None:
+        with self.lock:
+            entries, self._entries = self._entries, {}
+            self.handles.clear()
+        for entry in entries.values():
+            entry.close(database_closed)

@@ -67,20 +67,19 @@ def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool)
         jobs = db._handle(name)
     if level not in (None, jobs.consistency):
         db.create_collection(name, consistency=level, if_not_exists=True)  # raises
-    known = db._queues.get(name)
-    if known is None or known.jobs._number != jobs._number:
+    entry = db._entries.of(jobs)
+    if (state := entry.queue) is None:
         _reject_eventual(name, jobs.consistency)
         if _missing_indexes(jobs):
             if not create:
                 raise _not_found(name)
             _create_indexes(db, jobs)
-        channel = QueueState(db, jobs)
-        with db._handles_lock:
-            if db._queues.get(name) is known:
-                db._queues[name] = channel
+        made = QueueState(db, jobs)
+        with db._entries.lock:
+            state = entry.queue = entry.queue or made
     if create:  # already now, because a handshake needs the owner's GIL
-        db._queues[name].prepare_renewals()
-    return db._queues[name]
+        state.prepare_renewals()
+    return state
 
 
 def _not_found(name: str) -> NotFoundError:

@@ -17,7 +17,6 @@ from velocity._core.errors import (
     PermissionDeniedError,
     QueryTimeoutError,
     UnavailableError,
-    database_closed,
 )
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND
@@ -103,7 +102,8 @@ class QueueState:
 
     def __init__(self, db: object, jobs: Collection) -> None:
         self.db, self.jobs = weakref.ref(db), jobs
-        self._lock, self._closed = native_lock(), False
+        self._lock = native_lock()
+        self._closed: Callable[[], Exception] | None = None  # makes the error of later calls
         self._reset()
         reset_on_fork(self, QueueState._reset)
 
@@ -150,20 +150,21 @@ class QueueState:
             return self._renewer
 
     def _check_open(self) -> None:
-        if self._closed:
-            raise database_closed()
+        if self._closed is not None:
+            raise self._closed()
 
-    def close(self) -> None:
-        """Stop the renewals and end all waits."""
+    def close(self, error: Callable[[], Exception]) -> None:
+        """Stop the renewals. All waits and later calls raise error()."""
         detect_fork()
         with self._lock:
-            self._closed = True
+            self._closed, store = error, self._store
+            self._store = self._renewer = None
         for limits in self._waits.copy():
             limits.cancel()
         if self._stop_renewal is not None:
             self._stop_renewal()
-        if self._store is not None:
-            self._store.close()
+        if store is not None:
+            store.close()
 
     # --- writes that are resent if their outcome is unknown ---
 
@@ -222,7 +223,7 @@ class QueueState:
             check_main_thread()
 
     def interruptibly(self, limits: Limits, wait: Callable[..., T], *args: Any) -> T:
-        """Run a wait within limits that closing the database cancels."""
+        """Run a wait within limits that `close` cancels."""
         self._waits.add(limits)
         try:
             self._check_open()
