@@ -18,7 +18,7 @@ from support.cluster.nodes import Nodes
 from support.cluster.scenarios import Stage
 from support.pauses import paused_raft
 from support.waiting import DEADLINE, accept, eventually
-from velocity._core.waiting import Call, Wait
+from velocity._core.waiting import PendingRequest, Wait
 from velocity.py.cluster.node.transport import Transport
 from velocity.py.wire.frames import PEER, Channel
 from velocity.py.wire.values import decoded, encoded
@@ -82,7 +82,7 @@ def test_other_calls_of_the_entry_are_still_retried(tmp_path):
         [db] = (each for name, each in cluster.nodes.items() if name != leader)
         node, head = db._backend.node, {"method": "put", "collection": ["c", number]}
         failed, kept = (
-            Call(encoded(head | {"args": [id, {}]}), None, Wait(gone=True)) for id in "ab"
+            PendingRequest(encoded(head | {"args": [id, {}]}), None, Wait(gone=True)) for id in "ab"
         )
         with paused_raft(node):  # so that it does not notice the loss of its leader
             cluster.stop(leader)

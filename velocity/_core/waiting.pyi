@@ -79,7 +79,7 @@ class LoopRequests:
         """Send a request that fits in one frame. The caller must await its `waiter` next."""
     def _take_results(self, received: bytes, answered: list[TaskWait]) -> bytes: ...
 
-class Call:
+class PendingRequest:
     """A request of a thread, a task or a client to a node, and its reply.
 
     Attributes:
@@ -98,10 +98,12 @@ class Call:
     reply: Final[Any]
     def __init__(self, payload: Any, origin: Any, request: Any, deadline: float = ...) -> None: ...
 
-def take_calls(waiting: deque[Call], size_max: int) -> list[Call]:
+def take_calls(waiting: deque[PendingRequest], size_max: int) -> list[PendingRequest]:
     """Pop calls from the front of a deque while their total size stays below `size_max`. Pops at
     least one.
     """
 
-def answer_calls(calls: Iterable[Call], replies: Iterable[Any]) -> dict[Any, list[Call]]:
+def answer_calls(
+    calls: Iterable[PendingRequest], replies: Iterable[Any]
+) -> dict[Any, list[PendingRequest]]:
     """Set the reply of each call that has none, and return those calls grouped by origin."""

@@ -290,7 +290,7 @@ cdef class LoopRequests:
         return (<const char *>at)[:left]
 
 
-cdef class Call:
+cdef class PendingRequest:
     """A request of a thread, a task or a client to a node, and its reply."""
 
     cdef readonly object payload, origin, request, reply
@@ -306,9 +306,9 @@ def take_calls(waiting, Py_ssize_t size_max):
     least one.
     """
     cdef list calls = [waiting.popleft()]
-    cdef Py_ssize_t size = len((<Call?>calls[0]).payload)
+    cdef Py_ssize_t size = len((<PendingRequest?>calls[0]).payload)
     while waiting:
-        size += len((<Call?>waiting[0]).payload)
+        size += len((<PendingRequest?>waiting[0]).payload)
         if size >= size_max:
             break
         calls.append(waiting.popleft())
@@ -319,12 +319,12 @@ def answer_calls(calls, replies):
     """Set the reply of each call that has none, and return those calls grouped by origin."""
     cdef dict by_origin = {}
     cdef list group = None
-    cdef Call call
+    cdef PendingRequest call
     for call, reply in zip(calls, replies):
         if call.answered:
             continue
         call.reply, call.answered = reply, True
-        if group is None or call.origin is not (<Call>group[0]).origin:
+        if group is None or call.origin is not (<PendingRequest>group[0]).origin:
             group = by_origin.setdefault(call.origin, [])
         group.append(call)
     return by_origin

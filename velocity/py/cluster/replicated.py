@@ -13,7 +13,7 @@ from velocity._core.errors import (
     NotFoundError,
 )
 from velocity._core.limits import remaining
-from velocity._core.waiting import Call, TaskWait, steady_clock
+from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
@@ -79,7 +79,9 @@ class LogWrites:
             return await runner.wait(self._write, verb, message)  # those waits take a thread
         if not METHODS[verb].removes:
             admit(backend.node, len(message))
-        call = Call(message, loop, TaskWait(loop), steady_clock() + backend.config.timeout)
+        call = PendingRequest(
+            message, loop, TaskWait(loop), steady_clock() + backend.config.timeout
+        )
         backend.node.write_soon(call)
         await call.request
         backend.writes.count += 1

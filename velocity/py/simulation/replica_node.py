@@ -6,7 +6,7 @@ import os
 import shutil
 from typing import Any, cast
 
-from velocity._core.waiting import Call
+from velocity._core.waiting import PendingRequest
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.node import Node
@@ -30,7 +30,7 @@ class ModelledProposals:
     def wake_if_due(self) -> None:
         """Do nothing: there is no driver."""
 
-    def calls(self) -> list[Call]:
+    def calls(self) -> list[PendingRequest]:
         """A node runs one call at a time, so no other is pending."""
         return []
 
@@ -123,7 +123,7 @@ class ReplicaNode:
             raise reply.error
         return reply
 
-    def submit(self, queue: ModelledProposals, call: Call) -> None:
+    def submit(self, queue: ModelledProposals, call: PendingRequest) -> None:
         self.world.propose(call.payload)
         self.world.commit()
         self.apply()

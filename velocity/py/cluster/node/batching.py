@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import Call, steady_clock
+from velocity._core.waiting import PendingRequest, steady_clock
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
@@ -82,7 +82,7 @@ class RequestBatcher:
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
-        write = Call(payload, connection, request, self._deadline(connection))
+        write = PendingRequest(payload, connection, request, self._deadline(connection))
         self._node.submit(self._node.writes, write)
         return True
 

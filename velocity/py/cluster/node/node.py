@@ -20,7 +20,7 @@ from velocity._core.errors import (
     VelocityError,
     database_closed,
 )
-from velocity._core.waiting import Call, Wait, steady_clock
+from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.identity import Identity
@@ -76,7 +76,7 @@ class Node(Driver):
         self._helper_wakeup, self._stopping = Wait(), threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
-        self._task_writes: dict[Any, list[Call]] = {}  # by event loop
+        self._task_writes: dict[Any, list[PendingRequest]] = {}  # by event loop
         self.failure: str | None = None  # the reason, if the stop was not requested
         self.on_failure: Callable[[], object] = int  # called after such a stop
         self._members_changed = threading.Condition()
@@ -351,7 +351,7 @@ class Node(Driver):
 
         `payload` has at most CALL_MAX bytes. Raises UnavailableError.
         """
-        call = Call(payload, None, Wait(), steady_clock() + bounded(timeout))
+        call = PendingRequest(payload, None, Wait(), steady_clock() + bounded(timeout))
         self.submit(self.writes, call)
         self.writes.wake_if_due()
         reply = _wait_for(call, self.writes, timeout)
@@ -360,7 +360,7 @@ class Node(Driver):
             current.scope.synced = self  # the entry follows all that were committed before
         return reply
 
-    def write_soon(self, call: Call) -> None:
+    def write_soon(self, call: PendingRequest) -> None:
         """Submit a task's write in the next iteration of its event loop.
 
         The writes of all tasks that run in the current iteration then share one entry.
@@ -375,7 +375,7 @@ class Node(Driver):
         self.submit(self.writes, *self._task_writes.pop(loop))
         self.writes.wake_if_due()
 
-    def submit(self, queue: ProposalQueue | ReadQueue, *calls: Call) -> None:
+    def submit(self, queue: ProposalQueue | ReadQueue, *calls: PendingRequest) -> None:
         """Queue writes or reads.
 
         The caller must then wake the driver or call `drive_if_pending`.
@@ -439,7 +439,7 @@ class Node(Driver):
             ) from None
 
     def _wait_for_barrier(self, key: Any, timeout: float) -> None:
-        call = Call(key, None, Wait())
+        call = PendingRequest(key, None, Wait())
         self.submit(self.reads, call)
         self._driver_wakeup.end()
         _wait_for(call, self.reads, timeout)
@@ -536,7 +536,7 @@ class Node(Driver):
         if self._apply_lock.acquire(blocking=False):
             try:
                 if consensus.is_leader and not writes.waiting and self._expiry_is_due():
-                    writes.waiting.append(Call(EXPIRE, None, Wait(gone=True)))
+                    writes.waiting.append(PendingRequest(EXPIRE, None, Wait(gone=True)))
                 writes.propose(consensus, self.replica)
             finally:
                 self._apply_lock.release()
@@ -638,7 +638,7 @@ class Node(Driver):
             queue.fail(queue.calls())
 
 
-def _wait_for(call: Call, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
+def _wait_for(call: PendingRequest, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
     """Wait for the reply to a thread's call, and return or raise it."""
     try:
         queue.line.wait(call.request, bounded(timeout))

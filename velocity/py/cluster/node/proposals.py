@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import Call, steady_clock, take_calls
+from velocity._core.waiting import PendingRequest, steady_clock, take_calls
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
@@ -33,7 +33,7 @@ EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 class _Proposal:
     """An entry that this node has proposed, and its calls."""
 
-    def __init__(self, calls: list[Call], version: int) -> None:
+    def __init__(self, calls: list[PendingRequest], version: int) -> None:
         self.calls, self.version = calls, version
         # The leader that it was last sent to, and that leader's term.
         self.sent_to: tuple[str | None, int] = None, 0
@@ -58,7 +58,7 @@ class ProposalQueue:
         proposals that the transport has not sent yet.
         """
         self._wake, self._error_for, self._recall = wake, error_for, recall
-        self.waiting: deque[Call] = deque()
+        self.waiting: deque[PendingRequest] = deque()
         self._lock = threading.Lock()  # held to remove calls from `waiting`
         self._failing = threading.RLock()  # of two threads, only the first learns the outcome
         self._in_flight: dict[int, _Proposal] = {}
@@ -96,20 +96,20 @@ class ProposalQueue:
         if holder == self.holder:
             self._exempt = payload
 
-    def _exempt_call(self) -> Call | None:
+    def _exempt_call(self) -> PendingRequest | None:
         return next((call for call in self.waiting.copy() if call.payload is self._exempt), None)
 
     def wake_if_due(self) -> None:
         if self.is_due():
             self._wake()
 
-    def calls(self) -> list[Call]:
+    def calls(self) -> list[PendingRequest]:
         """Return the calls that are waiting or in flight."""
         with self._lock:
             in_flight = [call for each in list(self._in_flight.values()) for call in each.calls]
             return [*self.waiting.copy(), *in_flight]
 
-    def fail(self, calls: Sequence[Call]) -> None:
+    def fail(self, calls: Sequence[PendingRequest]) -> None:
         """Reply to `calls` with an error."""
         with self._failing:
             outcomes = [self._withdraw(call) for call in calls]
@@ -117,7 +117,7 @@ class ProposalQueue:
                 self._recall()
             self._replies.deliver(calls, [Failure(self._error_for(each)) for each in outcomes])
 
-    def _withdraw(self, call: Call) -> str:
+    def _withdraw(self, call: PendingRequest) -> str:
         """Remove a call from the queue if it is still there, and return its outcome."""
         with self._lock:
             try:

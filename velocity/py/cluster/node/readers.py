@@ -15,13 +15,13 @@ from itertools import repeat
 from typing import Any
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import Call
+from velocity._core.waiting import PendingRequest
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.state.replica import Failure, Reply
 
 
-class ServedRead(Call):
+class ServedRead(PendingRequest):
     """A client's read that has no waiting thread. `read` computes its reply."""
 
     __slots__ = ("read",)
@@ -32,9 +32,9 @@ class ReadQueue:
     def __init__(self, wake: Callable[[], None], error_for: Callable[[str], VelocityError]) -> None:
         """`wake` makes a thread call `serve`. `error_for` returns the error for a given outcome."""
         self._wake, self._error_for = wake, error_for
-        self.waiting: deque[Call] = deque()
+        self.waiting: deque[PendingRequest] = deque()
         self._lock = threading.Lock()  # held to remove calls from `waiting`
-        self._requested: dict[int, list[Call]] = {}  # by barrier number
+        self._requested: dict[int, list[PendingRequest]] = {}  # by barrier number
         self._shared: set[int] = set()  # the barriers that depend on the leader
         self._ready: deque[list[ServedRead]] = deque()
         self._replies = Replies(int)
@@ -44,13 +44,13 @@ class ReadQueue:
     def busy(self) -> bool:
         return bool(self.waiting or self._requested)
 
-    def calls(self) -> list[Call]:
+    def calls(self) -> list[PendingRequest]:
         """Return the calls that may not have a reply yet. Thread-safe."""
         with self._lock:
             requested = [call for calls in self._requested.values() for call in calls]
             return [*self.waiting.copy(), *requested]
 
-    def fail(self, calls: Sequence[Call]) -> None:
+    def fail(self, calls: Sequence[PendingRequest]) -> None:
         """Reply to `calls` with an error. Thread-safe."""
         for call in calls:
             with self._lock, contextlib.suppress(ValueError):  # it already has a barrier
@@ -65,7 +65,7 @@ class ReadQueue:
             return
         read_index = consensus.read_index
         has_leader = consensus.leader is not None and consensus.election.has_live_leader()
-        by_key: defaultdict[Any, list[Call]] = defaultdict(list)
+        by_key: defaultdict[Any, list[PendingRequest]] = defaultdict(list)
         with self._lock:
             for number, calls in list(self._requested.items()):
                 if all(call.answered for call in calls):
@@ -85,13 +85,15 @@ class ReadQueue:
                 if key is None:
                     self._shared.add(number)
 
-    def _requeue_quorum_reads(self, calls: list[Call]) -> None:
+    def _requeue_quorum_reads(self, calls: list[PendingRequest]) -> None:
         """Take the reads that need no leader from a barrier that is waiting for one."""
         self.waiting.extend(c for c in calls if c.payload is not None and not c.answered)
         calls[:] = [call for call in calls if call.payload is None]
 
-    def _on_barrier(self, calls: list[Call]) -> None:
-        self._replies.deliver([call for call in calls if type(call) is Call], repeat(None))
+    def _on_barrier(self, calls: list[PendingRequest]) -> None:
+        self._replies.deliver(
+            [call for call in calls if type(call) is PendingRequest], repeat(None)
+        )
         if served := [call for call in calls if isinstance(call, ServedRead)]:
             self._ready.append(served)
             self._wake()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
-from velocity._core.waiting import Call, WakeQueue, answer_calls, wake_tasks
+from velocity._core.waiting import PendingRequest, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.server.connection import ClientConnection
@@ -17,9 +17,9 @@ class Replies:
     def __init__(self, on_all_awake: Callable[[], object]) -> None:
         """`on_all_awake` is called when all threads that received a reply are running."""
         self.line = WakeQueue(on_all_awake)
-        self._lock = threading.Lock()  # guards Call.answered
+        self._lock = threading.Lock()  # guards PendingRequest.answered
 
-    def deliver(self, calls: Iterable[Call], replies: Iterable[Reply]) -> None:
+    def deliver(self, calls: Iterable[PendingRequest], replies: Iterable[Reply]) -> None:
         """Deliver replies, grouped by connection or event loop."""
         with self._lock:
             places = answer_calls(calls, replies)

@@ -11,7 +11,7 @@ from velocity._core.codec import sized_join
 from velocity._core.engine import records_of
 from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.limits import check
-from velocity._core.waiting import Call, Wait, steady_clock
+from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
@@ -155,7 +155,7 @@ class Proposer:
         message, writes = _call(PAUSE, holder, 0), self.node.writes
         writes.exempt(holder, message)
         deadline = steady_clock() + self.config.timeout
-        self.node.submit(writes, Call(message, None, Wait(gone=True), deadline))
+        self.node.submit(writes, PendingRequest(message, None, Wait(gone=True), deadline))
         writes.wake_if_due()
 
 
