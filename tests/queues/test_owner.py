@@ -106,9 +106,9 @@ def test_dropping_the_queue_and_stopping_the_server_end_waits(owner, tmp_path):
 
 WORKER = """
 import os, sys, velocity
-from support.clocks import ManualClock, await_renewal
-from velocity.py.client.pool import Pool
-Pool.probe_clock = ManualClock()  # a probe would wait for the GIL
+from support.clocks import await_renewal
+from velocity.py.client import connection
+connection.SILENCE = 180  # a probe would wait for the GIL
 queue = velocity.from_url(sys.argv[1], timeout=180).queue("jobs", lease=3600)
 print("ready", flush=True)
 sys.stdin.readline()

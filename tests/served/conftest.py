@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from support.clocks import ManualClock
 from support.waiting import DEADLINE
-from velocity.py.client.pool import Pool
+from velocity.py.client import connection
 from velocity.py.console import queries
 from velocity.py.server.sockets import Listener
 from velocity.py.server.threads import ThreadServer
@@ -31,10 +30,6 @@ def served(tmp_path):
 
 
 @pytest.fixture
-def probe_clock(monkeypatch):
-    """A connection probes its server only after this clock has advanced.
-
-    Otherwise any late reply starts a probe, which a server that holds the GIL cannot answer.
-    """
-    monkeypatch.setattr(Pool, "probe_clock", clock := ManualClock())
-    return clock
+def late_probes(monkeypatch):
+    """A client waits for a reply without probing the server."""
+    monkeypatch.setattr(connection, "SILENCE", DEADLINE)

@@ -125,5 +125,5 @@ def test_the_clients_timeout_bounds_the_waits_of_its_calls():
         assert client._backend.call("owner") == [1, 99.75]
         assert served.connect(timeout=200)._backend.call("owner") == [1, 199.75]
         with contextlib.closing(client._backend.pool.take()) as connection:
-            assert connection.about["cluster"] == 7
+            assert connection.server_info.cluster == 7
     assert bounded(1000) == 1000

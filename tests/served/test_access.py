@@ -17,6 +17,7 @@ from velocity import BatchOperation, Compare, Grant, NotFoundError, PermissionDe
 from velocity._core.engine import WAITING, RemoteNames
 from velocity.py.api.methods import WIRE_METHODS, Access, Target
 from velocity.py.client.connection import Connection
+from velocity.py.client.server_info import ServerInfo
 from velocity.py.console.routes import ROUTES
 from velocity.py.console.server import PageServer
 from velocity.py.wire.addresses import address_of
@@ -181,7 +182,7 @@ def test_frames_for_another_collection_are_rejected(db, tmp_path, through_mailbo
         raw.send(0, HELLO, hello(bytes(16), token=f"{ADMIN} jobs"))
         assert raw.channel.receive().kind == WELCOME
         connection = Connection(raw.socket, "", int)
-        connection.about = {"mailboxes": through_mailbox}  # the server did not offer one
+        connection.server_info = ServerInfo(mailboxes=through_mailbox)  # none was offered
         mailbox = connection.find_mailbox()
         if through_mailbox and mailbox is None:
             pytest.skip("this system has no mailboxes")

@@ -109,6 +109,19 @@ def test_the_calls_of_a_shared_directory_use_no_thread(owner, tmp_path):
     run_async(main())
 
 
+def test_a_large_reply_is_decoded_in_a_thread(local):
+    async def main():
+        async with local.connect() as db:
+            c = await db.collection("c")
+            await c.put("a", {"items": (items := list(range(100_000)))})
+            await without_thread(c.count)
+            with thread_calls() as calls:
+                [row] = await c.aggregate([{"$match": {}}])
+            assert row["items"] == items and len(calls) == 1
+
+    run_async(main())
+
+
 def test_results_and_errors_are_those_of_the_blocking_calls(served):
     async def main():
         async with served.connect() as db:
@@ -197,9 +210,9 @@ def test_a_write_is_resent_only_if_the_killed_owner_had_not_applied_it(owner, tm
 def probe_early(db):
     """Make the loop's idle connections probe the server after 10 ms of silence."""
     [pool] = db._loops._pools.values()
-    for line in pool._lines:
-        line.connection.silence = 0.01
-        line._monitor(0.01)
+    for driver in pool._drivers:
+        driver.connection.silence = 0.01
+        driver._monitor(0.01)
     return pool
 
 

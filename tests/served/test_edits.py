@@ -131,7 +131,7 @@ def test_programs_are_validated(server, name):
 
 
 @pytest.fixture
-def shared(tmp_path, probe_clock):
+def shared(tmp_path, late_probes):
     """The owner of a shared directory, and this process's collection in it."""
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("d", {})')

@@ -37,7 +37,7 @@ def work_on(db):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sync", [False, True])
-def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, probe_clock, sync):
+def test_queries_complete_while_the_owner_holds_the_gil(tmp_path, late_probes, sync):
     settings = {"sync_writes": sync, "timeout": DEADLINE}
     with program(own_and_hold_gil, str(tmp_path), settings) as owner:
         address = owner.stdout.readline().strip()

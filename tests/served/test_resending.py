@@ -17,7 +17,9 @@ from support.serving import Raw
 from support.threads import active_functions
 from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
-from velocity.py.client.connection import Connection
+from velocity.py.client.connection import Connection, RequestFailed
+from velocity.py.client.retry import Failure
+from velocity.py.client.server_info import ServerInfo
 from velocity.py.rpc.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
 from velocity.py.wire.handshake import STOP_NOTICE
@@ -154,7 +156,7 @@ def connection_that_receives():
     def make(*frames, **about):
         ours, theirs = map(sockets.enter_context, socket.socketpair())
         connection = Connection(ours, "peer", int)
-        connection.about = {"instance": b"", **about}
+        connection.server_info = ServerInfo(**about)
         first = ConnectionState().next_request()
         for request, kind, payload in frames:
             theirs.sendall(framed(first if request is None else request, kind, payload))
@@ -165,22 +167,25 @@ def connection_that_receives():
         yield make
 
 
+def failure_on(connection):
+    with pytest.raises(RequestFailed) as caught:
+        connection.request(CALL, b"")
+    assert not connection.open
+    return caught.value
+
+
 def test_a_reply_with_another_id_is_never_returned(connection_that_receives):
-    connection = connection_that_receives((77, RESULT, b"foreign"))
-    assert connection.ask(CALL, b"", reads=True) is None
-    connection = connection_that_receives((77, RESULT, b"foreign"))
-    with pytest.raises(velocity.UnavailableError, match="reply to request 77") as caught:
-        connection.ask(CALL, b"", reads=False)
-    assert caught.value.outcome == "unknown" and not connection.open
+    failed = failure_on(connection_that_receives((77, RESULT, b"foreign")))
+    assert failed.failure is Failure.DISCONNECTED
+    assert failed.error().outcome == "unknown" and "reply to request 77" in str(failed.error())
 
 
 def test_the_notice_of_an_older_server_proves_nothing(connection_that_receives):
     notice = (0, ERROR, STOP_NOTICE)
     connection = connection_that_receives(notice, (None, RESULT, b"done"))
-    assert connection.ask(CALL, b"", reads=False).payload == b"done"
+    assert connection.request(CALL, b"").payload == b"done"
     connection = connection_that_receives(notice)
-    with pytest.raises(velocity.UnavailableError, match="unknown"):
-        connection.ask(CALL, b"", reads=False)
+    assert failure_on(connection).failure is Failure.DISCONNECTED
 
 
 @pytest.mark.parametrize("request_id", [0, None])
@@ -188,7 +193,7 @@ def test_a_request_that_a_stopping_server_rejects_may_be_resent(
     connection_that_receives, request_id
 ):
     connection = connection_that_receives((request_id, ERROR, STOP_NOTICE), final_notice=True)
-    assert connection.ask(CALL, b"", reads=False) is None
+    assert failure_on(connection).failure is Failure.NOT_EXECUTED
 
 
 def test_a_transaction_conflicts_across_a_failover(owner, db):

@@ -31,6 +31,7 @@ from support.waiting import (
 from velocity import UnavailableError
 from velocity._core.engine import FastPathHandler
 from velocity.py.client import pool
+from velocity.py.client.connection import RequestFailed
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import answer, answer_documents
 from velocity.py.rpc.session import Session
@@ -253,7 +254,7 @@ def test_write_without_a_reply_may_have_been_applied(db, tmp_path):
 
 
 @pytest.mark.slow
-def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch, probe_clock):
+def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch):
     """Reads are retried on the next server. A write may still be applied."""
     monkeypatch.setattr(pool, "SILENCE", 3600)  # a shorter timeout does not wait for it
     monkeypatch.setattr(pool, "ATTEMPT_MIN", 3)  # for the handshake with the healthy server
@@ -266,12 +267,10 @@ def test_client_fails_over_from_an_unresponsive_server(db, tmp_path, monkeypatch
         ) as remote:
             users = remote["users"]
             links.cut(("client", "a"))
-            probe_clock.advance(1)
             assert users.count() == 1
             assert users.put("a", {}) == 2
             links.heal()
             links.cut(("client", "b"))
-            probe_clock.advance(1)
             with pytest.raises(UnavailableError) as lost:
                 users.put("b", {})
             assert lost.value.outcome == "unknown"
@@ -451,12 +450,12 @@ def test_silent_client_is_disconnected_and_others_are_served(db, tmp_path):
     server.close()
 
 
-def test_a_server_is_probed_only_once_time_has_passed(db, tmp_path, probe_clock):
+def test_a_probe_fails_once_the_server_is_gone(db, tmp_path):
     server = serve(db, tmp_path / "s")
     with velocity.connect(f"unix:{tmp_path}/s", timeout=DEADLINE) as remote:
-        connection, remote._backend.pool.timeout = remote._backend.pool._idle[-1], 0
+        connection = remote._backend.pool._idle[-1]
+        connection.check_responsive()
+        remote._backend.pool.timeout = 0
         server.close()
-        connection.check_alive()
-        probe_clock.advance(1)
-        with pytest.raises(UnavailableError):
-            connection.check_alive()
+        with pytest.raises(RequestFailed):
+            connection.check_responsive()

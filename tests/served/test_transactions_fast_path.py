@@ -149,7 +149,7 @@ def test_a_conflict_is_an_error_for_a_client_without_the_feature(serve):
 
 
 @pytest.fixture
-def shared(tmp_path, probe_clock):
+def shared(tmp_path, late_probes):
     """The owner of a shared directory, and this process's handle of it."""
     with Owner(tmp_path / "data", share=True, sync_writes=True) as owner:
         owner.do('db.create_collection("c").put("a", {"n": 0})')

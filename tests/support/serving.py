@@ -20,6 +20,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue.calls import call_fields
 from velocity.py.client.pool import Connection
+from velocity.py.client.server_info import ServerInfo
 from velocity.py.server.serving import Server
 from velocity.py.wire.addresses import address_of, reachable
 from velocity.py.wire.errors import error_of
@@ -107,7 +108,7 @@ class MailCaller(Caller):
     def __init__(self, address: str, collection: Collection | tuple[str, int]) -> None:
         super().__init__(address, collection)
         self.connection = Connection(self.socket, address, int)
-        self.connection.about = {"mailboxes": True}
+        self.connection.server_info = ServerInfo(mailboxes=True)
         self.mailbox = self.connection.find_mailbox()
         assert self.mailbox is not None
 

@@ -56,28 +56,33 @@ def resume_tasks(waits: Iterator[TaskWait]) -> None:
     """End the waits of an iterator, and run their tasks at once. Call it in a loop's callback."""
 
 @final
-class LoopRequest:
-    """A task's request to a server. Once `waiter` has ended, it has a reply unless it was lost."""
+class PipelinedRequest:
+    """A request to a server. Once `waiter` has ended, it has either a reply or a failure."""
 
-    id: Final[int]
+    id: Final[int]  # once it is in flight
     end: Final[int]  # the offset after its last byte, in all that the connection sends
-    waiter: Final[TaskWait]
-    kind: int  # of the reply
+    waiter: Final[Any]  # a TaskWait, or a Wait without a loop
+    kind: int  # of the request, and then of the reply
     reply: bytes | None  # its payload
-    sent: bool  # if it was lost: whether the server may have executed it
+    failure: Any
 
-class LoopRequests:
-    """The requests of an event loop on one connection. A subclass does the I/O."""
+class RequestQueue:
+    """The part of Pipeline (py/client/pipeline.py) that runs for every request."""
 
     loop: Final[Any]
-    in_flight: dict[int, LoopRequest]
-    _unsent: list[bytes]
-    _queued: Final[int]
+    queued: Final[deque[PipelinedRequest]]
+    in_flight: dict[int, PipelinedRequest]
+    taken: Final[int]  # bytes that `take_frames` has returned
+    stopping: bool
     _flush_due: bool
     def __init__(self, loop: Any, next_id: Callable[[], int]) -> None: ...
-    def begin(self, kind: int, payload: bytes) -> LoopRequest:
-        """Send a request that fits in one frame. The caller must await its `waiter` next."""
-    def _take_results(self, received: bytes, answered: list[TaskWait]) -> bytes: ...
+    @property
+    def busy(self) -> bool: ...
+    def begin(self, kind: int, payload: bytes) -> PipelinedRequest:
+        """Queue a request that fits in one frame. The caller must wait for its `waiter` next."""
+    def take_frames(self) -> bytes:
+        """Put the queued requests in flight, unless `stopping` is set, and return their frames."""
+    def _take_results(self, received: bytes, answered: list[Any]) -> bytes: ...
 
 class PendingRequest:
     """A request of a thread, a task or a client to a node, and its reply.

@@ -218,54 +218,69 @@ def resume_tasks(waits):
 
 
 @cython.final
-cdef class LoopRequest:
-    """A task's request to a server. Once `waiter` has ended, it has a reply unless it was lost."""
+cdef class PipelinedRequest:
+    """A request to a server. Once `waiter` has ended, it has either a reply or a failure."""
 
-    cdef readonly uint32_t id
-    cdef readonly int64_t end  # the offset after its last byte, in all that the connection sends
-    cdef readonly TaskWait waiter
-    cdef public int kind       # of the reply
-    cdef public bytes reply    # its payload, or None
-    cdef public bint sent      # if it was lost: whether the server may have executed it
+    cdef bytes payload          # while it is queued
+    cdef readonly uint32_t id   # once it is in flight
+    cdef readonly int64_t end   # the offset after its last byte, in all that the connection sends
+    cdef readonly object waiter
+    cdef public int kind        # of the request, and then of the reply
+    cdef public bytes reply     # its payload, or None
+    cdef public object failure
 
 
-cdef class LoopRequests:
-    """The requests of an event loop on one connection. A subclass does the I/O."""
+cdef class RequestQueue:
+    """The part of Pipeline (py/client/pipeline.py) that runs for every request."""
 
-    cdef readonly object loop
-    cdef public dict in_flight  # by id
-    cdef public list _unsent    # frames
-    cdef readonly int64_t _queued  # bytes of all requests so far
-    cdef public bint _flush_due
-    cdef object next_id
+    cdef readonly object loop    # None if the callers are threads
+    cdef readonly object queued
+    cdef public dict in_flight   # by id
+    cdef readonly int64_t taken  # bytes that `take_frames` has returned
+    cdef public bint stopping
+    cdef public bint _flush_due  # `_schedule_flush` need not be called
+    cdef object next_id, append, popleft
 
     def __init__(self, loop, next_id):
-        self.loop, self.next_id, self.in_flight, self._unsent = loop, next_id, {}, []
+        self.loop, self.next_id, self.in_flight, self.queued = loop, next_id, {}, deque()
+        self.append, self.popleft = self.queued.append, self.queued.popleft
+
+    @property
+    def busy(self):
+        """Whether any request is queued or in flight."""
+        return bool(self.in_flight or self.queued)
 
     def begin(self, uint8_t kind, bytes payload not None):
-        """Send a request that fits in one frame. The caller must await its `waiter` next.
-
-        While others are in flight, the requests of one iteration of the loop share a write.
-        """
-        cdef LoopRequest request = LoopRequest.__new__(LoopRequest)
-        cdef Py_ssize_t size = len(payload)
-        cdef bytes frame = PyBytes_FromStringAndSize(NULL, FRAME_HEAD + size)
-        cdef uint8_t *at = <uint8_t *>PyBytes_AS_STRING(frame)
-        request.id, request.waiter = self.next_id(), TaskWait.__new__(TaskWait, self.loop)
-        store_u32(at, <uint32_t>(FRAME_HEAD - 4 + size))
-        store_u32(at + 4, request.id)
-        store_u32(at + 8, kind)
-        memcpy(at + FRAME_HEAD, PyBytes_AS_STRING(payload), size)
-        self._unsent.append(frame)
-        self._queued += FRAME_HEAD + size
-        request.end = self._queued
-        self.in_flight[request.id] = request
-        if len(self.in_flight) == 1:
-            self._send_first()
-        elif not self._flush_due:
-            self._flush_due = True
-            self.loop.call_soon(self._flush)
+        """Queue a request that fits in one frame. The caller must wait for its `waiter` next."""
+        cdef PipelinedRequest request = PipelinedRequest.__new__(PipelinedRequest)
+        request.kind, request.payload = kind, payload
+        request.waiter = Wait() if self.loop is None else TaskWait.__new__(TaskWait, self.loop)
+        self.append(request)
+        if not self._flush_due:
+            self._schedule_flush()
         return request
+
+    def take_frames(self):
+        """Put the queued requests in flight, unless `stopping` is set, and return their frames."""
+        cdef list frames = []
+        cdef PipelinedRequest request
+        cdef Py_ssize_t size, _
+        cdef uint8_t *at
+        for _ in range(0 if self.stopping else len(self.queued)):
+            request, id = self.popleft(), self.next_id()
+            self.in_flight[id] = request
+            size = len(request.payload)
+            frame = PyBytes_FromStringAndSize(NULL, FRAME_HEAD + size)
+            self.taken += FRAME_HEAD + size
+            request.id, request.end = id, self.taken
+            at = <uint8_t *>PyBytes_AS_STRING(frame)
+            store_u32(at, <uint32_t>(FRAME_HEAD - 4 + size))
+            store_u32(at + 4, request.id)
+            store_u32(at + 8, <uint32_t>request.kind)
+            memcpy(at + FRAME_HEAD, PyBytes_AS_STRING(request.payload), size)
+            request.payload = None
+            frames.append(frame)
+        return b"".join(frames)
 
     def _take_results(self, bytes received not None, list answered not None):
         """Set the replies at the start of `received` that are one complete frame and no error, and
@@ -274,7 +289,7 @@ cdef class LoopRequests:
         cdef const uint8_t *at = <const uint8_t *>PyBytes_AS_STRING(received)
         cdef int64_t size, left = len(received)
         cdef uint32_t kind
-        cdef LoopRequest request
+        cdef PipelinedRequest request
         while left >= FRAME_HEAD:
             size, kind = <int64_t>load_u32(at) + 4, load_u32(at + 8)  # above 255: with flags
             if not FRAME_HEAD <= size <= left or kind > 255 or kind == FRAME_ERROR:

@@ -59,10 +59,13 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
-from velocity.py.rpc.backend import DocumentCalls, RpcCollection
+from velocity.py.rpc.backend import RpcCollection
 from velocity.py.rpc.requests import BY_ONE_ID, WRITES, fast_arguments
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.replicated import LogWrites
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -328,7 +331,7 @@ class ReplicatedRunner(Runner):
     of tasks can have one in flight and share entries of the Raft log.
     """
 
-    def __init__(self, runner: Runner, documents: DocumentCalls) -> None:
+    def __init__(self, runner: Runner, documents: LogWrites) -> None:
         super().__init__(runner)
         self._documents = documents
 
@@ -336,7 +339,7 @@ class ReplicatedRunner(Runner):
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
         fast = fast_arguments(name, args, kwargs) if name in WRITES and name in BY_ONE_ID else None
-        return None if fast is None else self._documents.ask_in_task(self, name, *fast)
+        return None if fast is None else self._documents.request_in_task(self, name, *fast)
 
 
 def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
@@ -355,7 +358,7 @@ def _collection_runner(collection: Collection, runner: Runner, loops: LoopPools)
     if isinstance(collection, RemoteCollection):
         return RemoteCollectionRunner(runner, loops, collection)
     if isinstance(collection, RpcCollection):
-        return ReplicatedRunner(runner, collection._documents)
+        return ReplicatedRunner(runner, cast("LogWrites", collection._documents))
     # A follower of an owner in this process first applies that owner's writes, which may wait.
     if isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
         return InlineRunner(runner, collection)

@@ -1,8 +1,8 @@
 """The connections that a client's event loops have taken from its pool.
 
-Reads by id share one *pipelined* connection, and so do writes by id if the server allows it. Every
-other call has a connection to itself: it may be slow, closing the connection cancels it, and a
-request mark describes only the latest request of its connection.
+Reads by id share one pipelined connection, and so do writes by id if the server allows it. On a
+node, both share a multiplexed one. Every other call has a connection to itself: it may be slow,
+closing the connection cancels it, and a request mark describes only the latest request.
 """
 
 from __future__ import annotations
@@ -15,82 +15,87 @@ from velocity._core.engine import detect_fork
 from velocity.py.client.connection import Connection
 from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.pool import Pool
+from velocity.py.client.retry import Sharing
 from velocity.py.runtime.forks import reset_on_fork
-from velocity.py.runtime.runner import THREADS_MAX
+from velocity.py.runtime.runner import THREADS_MAX, Runner
 from velocity.py.runtime.threads import in_greenlet
 
 
-def _pipelines_writes(connection: Connection) -> bool:
-    """Whether the server runs a connection's writes concurrently, and keeps no request marks.
-
-    Only the core's server reports `mailboxes`. Under TLS, part of a failed write may have arrived.
-    """
-    about = connection.about
-    return (
-        "mailboxes" in about
-        and "final_notice" in about
-        and "turn" not in about
-        and not connection.encrypted
-    )
-
-
 class LoopPool:
-    """The connections of one event loop. It takes idle ones from the pool, and never connects."""
+    """The connections of one event loop. It takes idle ones from the pool."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, pool: Pool) -> None:
-        self.turns = asyncio.Semaphore(THREADS_MAX)  # held during a call that is not pipelined
+        self.slots = asyncio.Semaphore(THREADS_MAX)  # held during a call that shares no connection
         self._loop, self._pool = loop, pool
-        self._lines: list[LoopConnection] = []
+        self._drivers: list[LoopConnection] = []
         self._pipeline: LoopConnection | None = None
         self._pipelines_writes = False
+        self._multiplexed: LoopConnection | None = None
+        self._connecting = asyncio.Lock()
 
     def pipeline(self, reads: bool) -> LoopConnection | None:
         """Return the pipelined connection, or None if there is none for such a request."""
-        line = self._pipeline
-        if line is None or not self._is_usable(line, reads or not self._pipelines_writes):
-            self._pipeline = line = self.idle(reads)
-            if line is None:
+        driver = self._pipeline
+        if driver is None or not self._is_usable(driver, reads or not self._pipelines_writes):
+            self._pipeline, driver = None, self.idle(reads)
+            if driver is None or driver.connection.server_info.is_node:
                 return None
-            line.pipelined, self._pipelines_writes = True, _pipelines_writes(line.connection)
-        return line if reads or self._pipelines_writes else None
+            self._pipeline, driver.sharing = driver, Sharing.PIPELINED
+            self._pipelines_writes = driver.connection.server_info.pipelines_writes
+        return driver if reads or self._pipelines_writes else None
+
+    def multiplexed(self, reads: bool) -> LoopConnection | None:
+        """Return the multiplexed connection, or None."""
+        driver = self._multiplexed
+        return driver if driver is not None and self._is_usable(driver, reads) else None
+
+    async def multiplex(self, runner: Runner, end: float) -> LoopConnection | None:
+        """Open the multiplexed connection, as in Pool.take_multiplexed."""
+        async with self._connecting:
+            if self.multiplexed(False) is None:
+                if connection := await runner.wait(self._pool.take_multiplexed, end):
+                    self._multiplexed = self._add(connection, Sharing.MULTIPLEXED)
+            return self.multiplexed(False)
 
     def idle(self, reads: bool) -> LoopConnection | None:
         """Return a connection without requests, or None. Raises DatabaseClosedError."""
-        for line in self._lines:
-            if not (line.in_flight or line.pipelined) and self._is_usable(line, reads):
-                return line
+        for driver in self._drivers:
+            if not driver.in_flight and driver.sharing is Sharing.EXCLUSIVE:
+                if self._is_usable(driver, reads):
+                    return driver
         connection = self._pool.take_idle()
-        if connection is None:
-            return None
-        line = LoopConnection(self._loop, connection)
-        self._lines = [*(each for each in self._lines if each.connection.open), line]
-        return line
+        return None if connection is None else self._add(connection, Sharing.EXCLUSIVE)
 
-    def _is_usable(self, line: LoopConnection, reads: bool) -> bool:
+    def _add(self, connection: Connection, sharing: Sharing) -> LoopConnection:
+        driver = LoopConnection(connection, sharing, self._loop)
+        self._drivers = [*(each for each in self._drivers if each.connection.open), driver]
+        return driver
+
+    def _is_usable(self, driver: LoopConnection, reads: bool) -> bool:
         """Retire the connection if it must not be used. A write first checks whether the server
         has closed it since the loop last polled it, which would make the outcome unknown.
         """
-        pool, connection = self._pool, line.connection
+        pool, connection = self._pool, driver.connection
         if (
-            line.stopping
+            driver.stopping
             or pool.closed
             or connection.text in pool.left
-            or not (reads or line.in_flight or not connection.has_ended())
+            or not (reads or driver.busy or not connection.has_ended())
         ):
-            line.drain()
+            driver.drain()
             return False
         return True
 
     def drain(self) -> None:
         """Close each connection once its requests are answered. Any thread may call this."""
         loop = self._loop
-        for line in self._lines:
+        for driver in self._drivers:
             if loop.is_closed():
-                line.close()
-            elif not (loop.is_running() or line.in_flight):
-                line.shut_down()
+                driver.close()
+            elif not (loop.is_running() or driver.busy):
+                driver.shut_down()
             with contextlib.suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(line.drain)
+                loop.call_soon_threadsafe(driver.drain)
 
 
 def _drain_all(pools: dict[asyncio.AbstractEventLoop, LoopPool | None]) -> None:
@@ -112,8 +117,8 @@ class LoopPools:
     def _drop_inherited(self) -> None:
         """An inherited loop shares its selector with the parent, so its calls use threads."""
         for pool in self._pools.values():
-            for line in () if pool is None else pool._lines:
-                line.stopping = True
+            for driver in () if pool is None else pool._drivers:
+                driver.stopping = True
         self._pools.update(dict.fromkeys(self._pools))
 
     def current(self, pool: Pool) -> LoopPool | None:

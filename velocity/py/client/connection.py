@@ -1,7 +1,6 @@
 """One connection of a client, with one request in flight at a time.
 
-Every request has an id, and only a reply with that id is accepted. A write is resent only with
-proof that it had no effect: docs/internals/wire-protocol.md lists the proofs.
+Every request has an id, and only a reply with that id is accepted.
 """
 
 from __future__ import annotations
@@ -9,7 +8,7 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Callable
-from typing import Any
+from contextlib import suppress
 
 from velocity._core.engine import (
     ENDED,
@@ -22,14 +21,17 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.client.retry import Failure, Sharing, notice_is_proof
+from velocity.py.client.server_info import ServerInfo
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import unavailable
-from velocity.py.wire.features import MAILBOX_CALLS, Features
+from velocity.py.wire.features import MAILBOX_CALLS
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
     CALL,
     MAILBOX,
+    MULTIPLEX,
     RESULT,
     Channel,
     FrameError,
@@ -38,10 +40,30 @@ from velocity.py.wire.frames import (
 )
 from velocity.py.wire.handshake import is_stop_notice, shutting_down
 from velocity.py.wire.tcp import configure_tcp
+from velocity.py.wire.values import encoded
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 SILENCE_MAX = 3600.0  # the same with a long timeout
 BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_interrupt
+
+
+class RequestFailed(Exception):
+    """A request got no usable reply. The caller passes this to a Recovery, never to the program.
+
+    `cause` describes how the connection was lost, or is the error that a node has reported.
+    """
+
+    def __init__(
+        self, connection: Connection, failure: Failure, cause: str | VelocityError = ""
+    ) -> None:
+        self.connection, self.failure, self.cause = connection, failure, cause
+
+    def error(self) -> VelocityError:
+        """Return the error of a call that is not resent."""
+        if isinstance(self.cause, VelocityError):
+            return self.cause
+        problem = f"{self.connection.text}: no reply from the server ({self.cause})"
+        return unavailable(problem, "unknown")
 
 
 class Connection(Channel):
@@ -54,16 +76,20 @@ class Connection(Channel):
         self.reply_pending = False  # a reply is outstanding on the socket
         self.open = True
         self.silence = SILENCE
-        self.about: dict[str, Any] = {}  # the server's WELCOME
-        self.instance, self.calls_only = b"", False  # fields of it that every call reads
-        self.features: Features = frozenset()  # the optional features that it lists
-        self.gathers = False  # the server accepts concurrent writes on one connection
+        self.server_info = ServerInfo()
+        self.instance = b""  # a copy from there, which every call reads
         self.mailbox: Mailbox | None = None  # faster than the socket
         self.fast_path_ready = False  # no TLS, and the mailbox has been negotiated
-        # After the connection is lost: whether the request with this ID provably had no effect.
-        self.had_no_effect: Callable[[int], bool] = lambda request: False
+        # With a request mark: whether the lost request with this ID provably had no effect.
+        self.had_no_effect: Callable[[int], bool] | None = None
         self.probe = probe
-        self._patient = True  # a reply may take as long as the server is alive
+        self._patient = False  # a reply may take as long as the server is alive
+
+    def establish(self, server_info: ServerInfo, silence: float) -> None:
+        """End the handshake. The server is probed after `silence` seconds without a reply."""
+        self.server_info, self.instance = server_info, server_info.instance
+        self.silence, self._patient = silence, True
+        self.socket.settimeout(silence)
 
     def _receive_some(self, size: int) -> bytes:
         """Wait for as long as the server is alive: a call may take longer than the timeout."""
@@ -73,8 +99,8 @@ class Connection(Channel):
             except TimeoutError as error:
                 self._check_silence(error)
             try:
-                self.check_alive()
-            except UnavailableError:
+                self.check_responsive()
+            except RequestFailed:
                 if not self.has_ended():  # otherwise the reply may have arrived during the probe
                     raise
 
@@ -91,16 +117,22 @@ class Connection(Channel):
     def _check_silence(self, error: TimeoutError) -> None:
         """Raise the error unless it is the socket's own timeout, after the handshake."""
         reraise_interrupt(error)
-        if not (self.about and self._patient) or error.errno is not None:
+        if not self._patient or error.errno is not None:
             raise error
 
-    def check_alive(self) -> None:
-        """Called when a reply is late. Raises UnavailableError if the server is gone or
-        unresponsive, in which case it may still execute the request."""
+    def check_responsive(self) -> None:
+        """Called when a reply is late. Raises RequestFailed if the server fails a probe."""
         try:
             self.probe()
         except VelocityError as error:  # also if the handle was closed, or a failover has failed
-            raise unknown_outcome(self, reason(error)) from None
+            raise RequestFailed(self, Failure.UNRESPONSIVE, reason(error)) from None
+
+    def check_alive(self) -> None:
+        """The same for FastPathClient.ask, whose exceptions reach the program."""
+        try:
+            self.check_responsive()
+        except RequestFailed as failed:
+            raise failed.error() from None
 
     def find_mailbox(self) -> Mailbox | None:
         """Return the shared-memory mailbox, if the server is local and offers one.
@@ -110,7 +142,7 @@ class Connection(Channel):
         if self.fast_path_ready or self.encrypted:
             return self.mailbox
         self.fast_path_ready = True
-        if not self.about.get("mailboxes") or self.socket.family != socket.AF_UNIX:
+        if not self.server_info.mailboxes or self.socket.family != socket.AF_UNIX:
             return None
         self.reply_pending = True  # also if a signal interrupts this
         request = self.state.next_request()
@@ -129,51 +161,50 @@ class Connection(Channel):
                 os.close(each)
         return self.mailbox
 
-    def ask(self, kind: int, payload: bytes, reads: bool, sent: bool = False) -> Message | None:
-        """Send a request and return its reply, or None if it may be resent on another connection.
+    def request(self, kind: int, payload: bytes, sent: bool = False) -> Message:
+        """Send a request, unless it is `sent` already, and return its reply.
 
-        `reads` means that the request changes nothing, and `sent` that it is already in flight.
-        Raises UnavailableError if it may have taken effect without a reply.
+        Without one, closes the connection and raises RequestFailed.
         """
         try:
             if not sent and (mailbox := self._mailbox_for(kind, payload)):
                 sent = True
-                reply = self._ask_mailbox(mailbox, payload)
-            else:
-                if not sent:
-                    self._send_request(kind, payload)
-                    sent = True
-                reply = self._receive_reply()
+                return self._request_by_mailbox(mailbox, payload)
+            if not sent:
+                self._send_request(kind, payload)
+                sent = True
+            return self._receive_reply()
         except BaseException as error:  # also KeyboardInterrupt: the reply may still arrive
             self.close()
-            if not isinstance(error, (*BROKEN, UnavailableError)):
+            if not isinstance(
+                error, BROKEN if sent else (*BROKEN, UnavailableError, RequestFailed)
+            ):
                 raise
             reraise_interrupt(error)
-            if not sent:
-                return None
-            if not isinstance(error, BROKEN):  # the server is unresponsive
-                raise
-            if reads or self.had_no_effect(self.state.request):
-                return None
-            raise unknown_outcome(self, reason(error)) from None
-        if reply is None:
-            self.close()
-        return reply
+            failure = Failure.DISCONNECTED if sent else Failure.NOT_EXECUTED
+            raise RequestFailed(self, failure, reason(error)) from None
+
+    def not_executed(self) -> RequestFailed:
+        """Close the connection, and return the failure of a request that had no effect."""
+        self.close()
+        return RequestFailed(self, Failure.NOT_EXECUTED)
 
     def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
         """Return the mailbox if the request is a call that the server's core may execute."""
-        if kind == CALL and MAILBOX_CALLS in self.features:
+        if kind == CALL and MAILBOX_CALLS in self.server_info.features:
             if is_queue_call(payload) or is_query_call(payload) or is_transaction_call(payload):
                 return self.find_mailbox()
         return None
 
-    def _ask_mailbox(self, mailbox: Mailbox, payload: bytes) -> Message | None:
+    def _request_by_mailbox(self, mailbox: Mailbox, payload: bytes) -> Message:
         """Send a CALL through the mailbox, and return its reply as `_receive_reply` does."""
         request = self.state.next_request()
-        result = mailbox.exchange(request, CALL, payload, self.check_alive)
+        result = mailbox.exchange(request, CALL, payload, self.check_responsive)
+        if result is ENDED:
+            raise self.not_executed()
         if result is not WAITING:
-            return None if result is ENDED else Message(request, RESULT, result)
-        mailbox.reply_pending = False  # if no reply comes, `ask` closes the connection
+            return Message(request, RESULT, result)
+        mailbox.reply_pending = False  # if no reply comes, `request` closes the connection
         return self._receive_reply()
 
     def _send_request(self, kind: int, payload: bytes) -> None:
@@ -184,37 +215,43 @@ class Connection(Channel):
         elif rest := self.write_now(framed(request, kind, payload)):
             self.write(rest)
 
-    def ask_within(self, seconds: float, kind: int, payload: bytes) -> Message:
-        """Send a small request, and wait at most `seconds` for its reply.
-
-        Without a reply, closes the connection and raises one of BROKEN.
-        """
+    def request_within(self, seconds: float, kind: int, payload: bytes) -> Message:
+        """Like `request`, but wait at most `seconds` for the reply."""
         self._patient = False
-        try:
-            self.socket.settimeout(min(max(seconds, 0.001), SILENCE_MAX))
-            self._send_request(kind, payload)
-            if (reply := self._receive_reply()) is None:
-                raise shutting_down()
-            self.socket.settimeout(self.silence)
-        except BaseException:
-            self.close()
-            raise
-        self._patient = True
+        self.socket.settimeout(min(max(seconds, 0.001), SILENCE_MAX))
+        reply = self.request(kind, payload)
+        self.establish(self.server_info, self.silence)
         return reply
 
-    def _receive_reply(self) -> Message | None:
-        """Return the reply, or None if the server reports that it will not execute the request."""
-        while True:
-            reply = self.receive()
-            if reply.request == self.state.request:
-                return None if is_stop_notice(reply) else reply
+    def announce_multiplexing(self) -> None:
+        """Make a node reply to every request when it shuts down. Raises RequestFailed."""
+        try:
+            self.send(MULTIPLEX, CALL, encoded({"method": "owner"}))
+            if self.receive()[:2] == (MULTIPLEX, RESULT) and not self.has_next():
+                return
+        except (*BROKEN, UnavailableError, RequestFailed) as error:
+            reraise_interrupt(error)
+        raise self.not_executed()
+
+    def _receive_reply(self) -> Message:
+        """Return the reply. Raises RequestFailed if the server will not execute the request."""
+        while (reply := self.receive()).request != self.state.request:
             if reply.request != 0:
                 raise FrameError(
                     f"protocol error: expected the reply to request {self.state.request}, got the "
                     f"reply to request {reply.request}"
                 )
-            if self.about.get("final_notice"):  # older servers send it while they still execute
-                return None
+            final_notice = self.server_info.final_notice
+            if notice_is_proof(Sharing.EXCLUSIVE, final_notice, is_stop_notice(reply)):
+                raise self.not_executed()
+        if is_stop_notice(reply):
+            raise self.not_executed()
+        return reply
+
+    def shut_down(self) -> None:
+        """Disconnect, which wakes whoever waits for the socket. Any thread may call this."""
+        with suppress(OSError):
+            self.socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self.open, self.mailbox = False, None
@@ -240,19 +277,6 @@ def connected_to(address: Address, timeout: float) -> socket.socket:
         connected.close()
         raise
     return connected
-
-
-def unknown_outcome(connection: Connection, cause: str) -> UnavailableError:
-    """Return the error for a request that was sent but got no reply."""
-    return unavailable(f"{connection.text}: no reply from the server ({cause})", "unknown")
-
-
-def unanswered(connection: Connection) -> UnavailableError:
-    """Return the error for a call that was resent until its timeout."""
-    problem = (
-        f"{connection.text}: timed out because every connection was lost before a reply arrived"
-    )
-    return unavailable(problem, "not-applied", remedy="Check the server's log output")
 
 
 def reason(error: BaseException) -> str:

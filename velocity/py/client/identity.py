@@ -34,7 +34,7 @@ class Identity(NamedTuple):
 
 
 def identity_of(connection: Connection) -> Identity:
-    return Identity(connection.text, connection.calls_only, connection.about.get("cluster") or 0)
+    return Identity(connection.text, connection.server_info.is_node, connection.server_info.cluster)
 
 
 class ForeignServerError(Exception):

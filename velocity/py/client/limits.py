@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import ConfigError
@@ -40,18 +38,11 @@ def with_timeout(
     return payload
 
 
-def ask_cancellable(
-    connection: Connection, kind: int, payload: bytes, reads: bool
-) -> Message | None:
-    """Like Connection.ask. Cancelling the call disconnects, which stops its work on the server."""
-
-    def disconnect() -> None:
-        with suppress(OSError):
-            connection.socket.shutdown(socket.SHUT_RDWR)
-
-    with on_cancel(disconnect):
-        reply = connection.ask(kind, payload, reads)
-    if is_cancelled():  # `disconnect` may still run, so no other call may get the connection
+def request_cancellable(connection: Connection, kind: int, payload: bytes) -> Message:
+    """Like Connection.request. Cancelling the call disconnects, which stops it on the server."""
+    with on_cancel(connection.shut_down):
+        reply = connection.request(kind, payload)
+    if is_cancelled():  # `shut_down` may still run, so no other call may get the connection
         connection.close()
         check()
     return reply

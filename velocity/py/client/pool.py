@@ -1,7 +1,6 @@
 """A client's connection pool. Each call has exclusive use of a connection and then returns it.
 
-If an address fails, the next one is tried until the timeout. failover.py handles a node that
-responds but cannot serve.
+If an address fails, the next one is tried until the timeout.
 """
 
 from __future__ import annotations
@@ -18,26 +17,29 @@ from velocity._core.errors import DatabaseClosedError, UnavailableError, databas
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
 from velocity._core.limits import is_limited
-from velocity._core.waiting import steady_clock
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
     SILENCE,
     SILENCE_MAX,
     Connection,
+    RequestFailed,
     connected_to,
-    unanswered,
 )
-from velocity.py.client.failover import Failover
 from velocity.py.client.identity import ClusterCheck, ForeignServerError
-from velocity.py.client.limits import ask_cancellable
+from velocity.py.client.limits import request_cancellable
+from velocity.py.client.recovery import Recovery
+from velocity.py.client.retry import Failure
+from velocity.py.client.server_info import server_info_of
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
-from velocity.py.wire.features import Features, features_of
+from velocity.py.wire.errors import error_of
+from velocity.py.wire.features import Features
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
+from velocity.py.wire.values import decoded
 
 SILENCE_SHORT = 0.1  # used instead of SILENCE if the timeout is below it
 PAUSE = 0.05  # seconds between rounds of connection attempts
@@ -82,7 +84,6 @@ class Pool:
 
     directory: str | None = None  # the absolute path of a data directory that this process shares
     waits_for_start = True  # whether an address at which nothing listens is tried again
-    probe_clock: Callable[[], float] = steady_clock  # tests replace it
 
     def __init__(
         self,
@@ -133,55 +134,61 @@ class Pool:
         reads: bool,
         dedicated: DedicatedConnection | None = None,
         pinned: bool = False,
+        recovery: Recovery | None = None,
     ) -> Message:
         """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
         supplies and keeps the connection instead of the pool. A `pinned` request concerns the node
         that receives it, so its failure causes no failover. If `payload` is a function, it is
-        called with the features of each connection that is tried.
+        called with the features of each connection that is tried. `recovery` continues a call.
         """
-        start, failover = time.monotonic(), None
-        end = None  # deadline for resending; the first attempt may take any time
-        others = len(self.addresses) - 1 if reads else 0
-        ask = ask_cancellable if is_limited() else Connection.ask
+        start = None if dedicated else time.monotonic()  # a watch outlives any timeout
+        send = request_cancellable if is_limited() else Connection.request
         while True:
             check_limits()
+            end = None if recovery is None else recovery.resend_end
             connection = (dedicated and dedicated.take()) or self.take(end)
             try:
-                request = payload(connection.features) if callable(payload) else payload
+                request = payload(connection.server_info.features) if callable(payload) else payload
             except BaseException:
                 (dedicated or self).keep(connection)
                 raise
             try:
-                reply = ask(connection, kind, request, reads)
-            except UnavailableError:  # this server is unresponsive: try another
-                if not others:
-                    raise
-                others, end = others - 1, None
-                continue
-            if reply is None:
-                end = self.resend_until(end, connection)
-                continue
-            if reply.kind == ERROR and not pinned:
-                # A watch outlives any timeout, so its failover has one of its own.
-                start = time.monotonic() if dedicated else start
-                failover = failover or Failover(self, reads, start + self.timeout)
-                if failover.leaves(connection, reply):
-                    connection.close()
-                    if failover.finds_node():
-                        continue
-                    return reply
-            (dedicated or self).keep(connection)
-            return reply
+                reply = send(connection, kind, request)
+                if reply.kind == ERROR and not pinned:
+                    self.check_outage(connection, reply)
+            except RequestFailed as failed:
+                connection.close()
+                recovery = (recovery or Recovery(self, reads, start)).recover(failed)
+            else:
+                (dedicated or self).keep(connection)
+                return reply
 
-    def resend_until(self, end: float | None, lost: Connection) -> float:
-        """Return the deadline for resending a call, counted from its first lost connection. Raises
-        UnavailableError if it has passed.
+    def check_outage(self, connection: Connection, reply: Message) -> Message:
+        """Return a reply, unless one of several nodes reports that it is partitioned, removed,
+        diverged or failed. In that case leave the node, and raise RequestFailed.
         """
-        if end is None:
-            return time.monotonic() + self.timeout
-        if time.monotonic() > end:
-            raise unanswered(lost)
-        return end
+        if reply.kind != ERROR or not connection.server_info.is_node or len(self.addresses) == 1:
+            return reply
+        error = error_of(decoded(reply.payload))
+        if not isinstance(error, (UnavailableError, DatabaseClosedError)):
+            return reply
+        self.leave(connection.text)
+        if isinstance(error, UnavailableError) and error.outcome == "not-applied":
+            raise RequestFailed(connection, Failure.OUTAGE_NOT_APPLIED, error)
+        raise RequestFailed(connection, Failure.OUTAGE_UNKNOWN, error)
+
+    def deadline(self, recovery: Recovery | None) -> float:
+        """Return the time until which a call may wait for a connection."""
+        return (recovery and recovery.resend_end) or time.monotonic() + self.timeout
+
+    def take_multiplexed(self, end: float) -> Connection | None:
+        """Like `take`, and announce multiplexing. Return None if the server does not support it."""
+        connection = self.take(end)
+        if not connection.server_info.batches_writes:
+            self.keep(connection)
+            return None
+        connection.announce_multiplexing()
+        return connection
 
     def take(self, end: float | None = None, check: bool = True) -> Connection:
         """Return a connection for one call, waiting for a server until the deadline `end`. With
@@ -214,10 +221,6 @@ class Pool:
         self._idle.append(connection)
         if self.closed:  # checked afterwards, in case of a concurrent close
             connection.close()
-
-    def can_leave(self, connection: Connection) -> bool:
-        """Whether the connection leads to a cluster node, and there are other addresses."""
-        return connection.calls_only and len(self.addresses) > 1
 
     def leave(self, text: str) -> None:
         """Stop using an address, until all others have failed too."""
@@ -302,29 +305,22 @@ class Pool:
         connected = connected_to(address, min(timeout, SILENCE_MAX))
         if self._tls is not None:
             connected = self._tls.wrap_socket(connected, server_hostname=address.host)
-        probe = partial(self._probe, address, self.probe_clock())
-        connection = Connection(connected, address.text, probe)
+        connection = Connection(connected, address.text, partial(self._probe, address))
         try:
             try:
                 connection.send(0, HELLO, hello(self._name, self.timeout, self._token))
             except ConnectionError as error:  # the server may have sent its reason before closing
                 reraise_interrupt(error)
             _, kind, payload = connection.receive()
-            connection.about = about = read_welcome(kind, payload)
-            connection.instance, connection.calls_only = about["instance"], about["calls_only"]
-            connection.features = features_of(about)
-            connection.gathers = about.get("gathers", False)
-            connection.silence = silence_for(self.timeout)
-            connected.settimeout(connection.silence)
+            server_info = server_info_of(read_welcome(kind, payload))
+            connection.establish(server_info, silence_for(self.timeout))
         except BaseException:
             connection.close()
             raise
         return connection
 
-    def _probe(self, address: Address, connected_at: float) -> None:
+    def _probe(self, address: Address) -> None:
         """Raise UnavailableError if the server at this address no longer responds."""
-        if self.probe_clock() == connected_at:  # the handshake is as recent as a probe would be
-            return
         try:
             self._connect(time.monotonic() + self.timeout, address).close()
         except UnavailableError:

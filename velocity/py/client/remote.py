@@ -30,7 +30,7 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
 from velocity.py.backup.create import BackupReport
 from velocity.py.client.backup import backup
-from velocity.py.client.fast_path import Documents, result_of
+from velocity.py.client.fast_path import FastPathCalls, result_of
 from velocity.py.client.limits import with_lists, with_timeout
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
@@ -94,9 +94,9 @@ class RemoteBackend(RpcBackend):
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
-        line: DedicatedConnection | None = None,
+        dedicated: DedicatedConnection | None = None,
     ) -> Any:
-        """`line` holds the connection on which the server keeps a watch, backup or cursor open."""
+        """`dedicated` holds the connection on which the server keeps a watch, backup or cursor."""
         payload: bytes | Callable[[Features], bytes]
         if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
             args, kwargs = with_lists(args, kwargs)
@@ -108,7 +108,7 @@ class RemoteBackend(RpcBackend):
         operation = operation_of(method, args)
         reads = operation.only_reads([*args, *kwargs.values()])
         try:
-            reply = self.pool.exchange(CALL, payload, reads, line, operation.pinned)
+            reply = self.pool.exchange(CALL, payload, reads, dedicated, operation.pinned)
         finally:
             self.writes.count += not reads
         try:
@@ -132,7 +132,7 @@ class RemoteBackend(RpcBackend):
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
-        most: int = MESSAGE_MAX,
+        limit: int = MESSAGE_MAX,
         unmet: bool = False,
     ) -> bytes:
         """The payload of a CALL frame."""
@@ -146,15 +146,15 @@ class RemoteBackend(RpcBackend):
         if kwargs:
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
-        return encoded(call, self.default, most)
+        return encoded(call, self.default, limit)
 
     def conversation(self) -> RemoteConversation:
         return RemoteConversation(self)
 
     def collection(self, name: str) -> Collection:
-        asked = time.monotonic()
+        start = time.monotonic()
         handle = RemoteCollection(self, name, self.call("collection", None, name))
-        handle._lease_end = asked + NAME_LEASE
+        handle._lease_end = start + NAME_LEASE
         return handle
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
@@ -181,29 +181,29 @@ class RemoteConversation:
     """Takes a connection from the pool, and returns it unless the server has something open."""
 
     def __init__(self, backend: RemoteBackend) -> None:
-        self._backend, self._line = backend, DedicatedConnection()
+        self._backend, self._dedicated = backend, DedicatedConnection()
 
     def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
         if self._backend.closed:
             raise database_closed()
-        return self._backend.send(method, collection, (), kwargs, self._line)
+        return self._backend.send(method, collection, (), kwargs, self._dedicated)
 
     def end(self, is_idle: bool) -> None:
         with suppress(DatabaseClosedError):  # it has ended before
-            if is_idle and (connection := self._line.take()) is not None:
+            if is_idle and (connection := self._dedicated.take()) is not None:
                 self._backend.pool.keep(connection)
-        self._line.close()
+        self._dedicated.close()
 
 
 class RemoteCollection(RpcCollection):
     """A collection on a server."""
 
-    _documents: Documents
+    _documents: FastPathCalls
     _lease_end = 0.0  # until then the name is known to belong to this collection
 
     def __init__(self, backend: RemoteBackend, name: str, number: int) -> None:
         super().__init__(backend, name, number)
-        self._documents = Documents(backend, self)
+        self._documents = FastPathCalls(backend, self)
 
     def _job_store(self) -> JobStore:
         from velocity.py.client.queue import RemoteJobStore
@@ -292,7 +292,7 @@ def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBack
         address.require_tls(options.tls, options.insecure)
     pool = Pool(known, options.timeout, options.tls, options.token)
     backend, connection = RemoteBackend(pool, options.default), pool.take()
-    reported = known_fields(Capabilities, connection.about.get("capabilities", {}))
+    reported = known_fields(Capabilities, connection.server_info.capabilities)
     backend.capabilities = replace(
         Capabilities(**reported), reads_may_wait=True, writes_may_wait=True
     )

@@ -51,33 +51,35 @@ class LogWrites:
     def __init__(self, backend: ReplicatedBackend, collection: Collection) -> None:
         self._backend, self._collection = backend, collection
         self._proposer = proposer = backend.writer.proposer
-        self._encoders = {verb: proposer.encoder(METHODS[verb], collection) for verb in WRITES}
+        self._encoders = {
+            method: proposer.encoder(METHODS[method], collection) for method in WRITES
+        }
 
-    def _message(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        return self._encoders[verb](*method_arguments(verb, args, kwargs))
+    def _message(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        return self._encoders[method](*method_arguments(method, args, kwargs))
 
-    def _write(self, verb: str, message: bytes) -> Any:
+    def _write(self, method: str, message: bytes) -> Any:
         try:
             return self._backend.writer.write_deterministic(
-                METHODS[verb], self._collection, message
+                METHODS[method], self._collection, message
             )
         finally:
             self._backend.writes.count += 1
 
-    def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if verb not in WRITES:
-            return self._backend.send(METHODS[verb], self._collection, args, kwargs)
-        return self._write(verb, self._message(verb, args, kwargs))
+    def request(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        if method not in WRITES:
+            return self._backend.send(METHODS[method], self._collection, args, kwargs)
+        return self._write(method, self._message(method, args, kwargs))
 
-    async def ask_in_task(
-        self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    async def request_in_task(
+        self, runner: Runner, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         backend, loop = self._backend, runner.loop()
-        message = self._message(verb, args, kwargs)
-        is_ready = backend.writer.is_ready(verb, *arguments_of(message))
+        message = self._message(method, args, kwargs)
+        is_ready = backend.writer.is_ready(method, *arguments_of(message))
         if not is_ready or self._proposer.needs_extra_acks(self._collection.name):
-            return await runner.wait(self._write, verb, message)  # those waits take a thread
-        if not METHODS[verb].removes:
+            return await runner.wait(self._write, method, message)  # those waits take a thread
+        if not METHODS[method].removes:
             admit(backend.node, len(message))
         call = PendingRequest(
             message, loop, TaskWait(loop), steady_clock() + backend.config.timeout

@@ -129,7 +129,7 @@ class Subject:
             return Description(name, path, mode, __version__, os.getpid(), node)
         connection = backend.pool.take()
         backend.pool.keep(connection)
-        version, pid = connection.about.get("version"), connection.about.get("pid")
+        version, pid = connection.server_info.version, connection.server_info.pid
         location = connection.text
         if location.startswith(UNIX) and os.path.basename(location) == SOCKET:
             location = os.path.dirname(location.removeprefix(UNIX))

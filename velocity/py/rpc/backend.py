@@ -1,39 +1,31 @@
 """The backend and the collection handle of a database whose calls run elsewhere: on a server
-(remote.py), or through the Raft log (cluster/replicated.py)."""
+(client/remote.py), or through the Raft log (cluster/replicated.py)."""
 
 from __future__ import annotations
 
 import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from velocity._core.document import Document
 from velocity._core.engine import (
     EditDeclinedError,
     QueryResult,
-    check_write,
     make_documents,
     records_of,
 )
 from velocity._core.errors import DuplicateKeyError, database_closed
-from velocity._core.limits import remaining
-from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
-from velocity.py.api.collection import REQUIRED, Collection, Filter, Level
+from velocity.py.api.collection import Collection, Level
 from velocity.py.api.cursor import Batch, Batches, checked_size
 from velocity.py.api.handles import CollectionHandle
-from velocity.py.api.methods import METHODS, Call, Method, Target, Timeout
+from velocity.py.api.methods import METHODS, Call, Method, Target
 from velocity.py.api.paged_scan import PagedScan
-from velocity.py.api.usage import checks_arguments
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
-from velocity.py.records.staleness import stale
-from velocity.py.rpc.requests import UNCHANGED, edit_arguments, fast_arguments
+from velocity.py.rpc.requests import UNCHANGED, request_for
 from velocity.py.schema.definition import Schema
-
-if TYPE_CHECKING:
-    from velocity.py.runtime.runner import Runner
 
 
 class WriteCount(threading.local):
@@ -232,21 +224,16 @@ class RpcBackend(Backend):
 
 
 class DocumentCalls(Protocol):
-    """The fast path of a collection's reads and writes by id (fast_arguments.py)."""
+    """The fast path of a collection's reads and writes by id (requests.py)."""
 
-    edits: bool  # whether `ask` may take the verb "edit", which can raise EditDeclinedError
+    edits: bool  # whether `request` accepts an EDIT, which can raise EditDeclinedError
 
-    def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def request(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Return the result of the collection's method of this name."""
-
-    async def ask_in_task(
-        self, runner: Runner, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]
-    ) -> Any:
-        """Like `ask`, but avoids blocking a thread where possible. Only for one id."""
 
 
 class RpcCollection(CollectionHandle):
-    """Overrides the methods whose arguments or results cannot be sent as they are."""
+    """Sends each call as its request (requests.py)."""
 
     _backend: RpcBackend
     _documents: DocumentCalls
@@ -265,60 +252,25 @@ class RpcCollection(CollectionHandle):
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> Any:
-        if method.bounded and remaining() is not None:  # the fast path carries no timeout
-            return super()._intercept(method, function, args, kwargs)
-        if not kwargs and method.name in UNCHANGED:
-            return self._documents.ask(method.name, args, kwargs)
-        if (fast := fast_arguments(method.name, args, kwargs)) is not None:
-            return self._documents.ask(method.name, *fast)
-        if method.name == "update" and self._documents.edits:
-            try:
-                if (edit := edit_arguments(*args, **kwargs)) is not None:
-                    return self._documents.ask("edit", edit, {})
-            except EditDeclinedError:
-                pass
-        return super()._intercept(method, function, args, kwargs)
+        if not kwargs and method.name in UNCHANGED and not method.bounded:  # needs no conversion
+            return self._documents.request(method.name, args, kwargs)
+        method, args, kwargs, fast, decode = request_for(self, method, args, kwargs)
+        try:
+            if fast is not None:
+                result = self._documents.request(*fast)
+        except EditDeclinedError:
+            fast = None
+        if fast is None:
+            result = super()._intercept(method, function, args, kwargs)
+        return result if decode is None else decode(result)
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
         if consistency is None:
-            return self._documents.ask("get", (id, default), {})
-        found = self._backend.call("get", self, id, consistency=consistency)
-        return default if found is None else found
-
-    @forwarder
-    def pop(self, id: str, default: Any = REQUIRED) -> Any:
-        check_write(self)
-        return self._popped(self._backend.call("pop", self, id, None), id, default)
-
-    def _popped(self, document: Document | None, id: str, default: Any) -> Any:
-        if document is None and default is REQUIRED:
-            raise self._not_found(id)
-        return default if document is None else document
+            return self._documents.request("get", (id, default), {})
+        return super().get(id, default, consistency=consistency)
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         return RemoteBatches(self._backend.conversation(), self, query, size, consistency)
 
     def _scan_arguments(self, *args: Any, **kwargs: Any) -> Any:
         return self._backend.call("scan", self, *args, **kwargs)  # which checks the collection
-
-    @checks_arguments
-    def find(
-        self,
-        filter: Filter = None,
-        sort: Any = None,
-        limit: int | None = None,
-        offset: int = 0,
-        fields: Iterable[str] | None = None,
-        *,
-        consistency: Level = None,
-        timeout: Timeout = None,
-    ) -> QueryResult:
-        found = super().find(
-            filter, sort, limit, offset, fields, consistency=consistency, timeout=timeout
-        )
-        return self._with_total(found, filter)
-
-    def _with_total(self, found: QueryResult, filter: Filter) -> QueryResult:
-        if found.has_more:  # `total` is counted on first use, by another call
-            found = stale(found.staleness, QueryResult(found.documents, True, None, self, filter))
-        return found

@@ -1,34 +1,114 @@
-"""Decides which calls by id take the fast path, and converts their arguments for it."""
+"""Turns a collection's call into its request and the decoder of its result, for threads and tasks.
+
+The converters have the names and parameters of their methods, so that a TypeError reads the same.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from velocity.py.api.methods import Access, method_names
+from velocity._core.engine import QueryResult
+from velocity._core.limits import remaining
+from velocity.py.api.collection import REQUIRED, Collection
+from velocity.py.api.methods import METHODS, Access, Method, method_names
 from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
+from velocity.py.records.staleness import stale
+from velocity.py.values.ids import new_id
+
+if TYPE_CHECKING:
+    from velocity.py.rpc.backend import RpcCollection
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
+Decoder = Callable[[Any], Any] | None
+FastRequest = tuple[str, tuple[Any, ...], dict[str, Any]]  # for DocumentCalls.request
+Request = tuple[Method, tuple[Any, ...], dict[str, Any], FastRequest | None, Decoder]
+_Rewritten = tuple[str, tuple[Any, ...], dict[str, Any], Decoder]
 
+EDIT = "edit"  # the fast path's name for an update with operators
+READS = method_names(fast_path=True, access=Access.READ)
 WRITES = method_names(fast_path=True, access=Access.WRITE)
 BY_ONE_ID = method_names(fast_path=True, by_id="one")
 
 
-def fast_arguments(verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-    """The arguments for DocumentCalls.ask, or None if the method must run where the data is."""
-    if verb in _CONVERTED:
-        converted = _CONVERTED[verb](*args, **kwargs)
+def request_for(
+    collection: RpcCollection, method: Method, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> Request:
+    """Return the method and arguments to send, their form for the fast path, and the decoder.
+
+    If there is such a form, it is sent instead, unless the server declines it as an EDIT.
+    """
+    name, decode = method.name, None
+    if name in _REWRITTEN:
+        name, args, kwargs, decode = _REWRITTEN[name](collection, *args, **kwargs)
+        method = METHODS[name]
+    if method.fast_path and not (method.bounded and remaining() is not None):  # it has no timeout
+        if (fast := fast_arguments(name, args, kwargs)) is not None:
+            return method, args, kwargs, (name, fast[0], fast[1]), decode
+        if name == "update" and collection._documents.edits:
+            if (edit := _edit_arguments(*args, **kwargs)) is not None:
+                return method, args, kwargs, (EDIT, edit, {}), decode
+    return method, args, kwargs, None, decode
+
+
+def add(_: Collection, /, fields: Any, *, ttl: Any = None, consistency: Any = None) -> _Rewritten:
+    id = new_id()
+    return "insert", (id, fields), {"ttl": ttl, "consistency": consistency}, lambda _: id
+
+
+def get(_: Collection, /, id: Any, default: Any = None, *, consistency: Any = None) -> _Rewritten:
+    """The default may be any object, so it is not sent."""
+    decode = None if default is None else lambda found: default if found is None else found
+    return "get", (id,), {} if consistency is None else {"consistency": consistency}, decode
+
+
+def pop(collection: Collection, /, id: Any, default: Any = REQUIRED) -> _Rewritten:
+    def decode(found: Any) -> Any:
+        if found is None and default is REQUIRED:
+            raise collection._not_found(id)
+        return default if found is None else found
+
+    return "pop", (id, None), {}, decode
+
+
+def find(
+    collection: Collection,
+    /,
+    filter: Any = None,
+    sort: Any = None,
+    limit: Any = None,
+    offset: Any = 0,
+    fields: Any = None,
+    *,
+    consistency: Any = None,
+) -> _Rewritten:
+    def decode(found: QueryResult) -> Any:
+        if not found.has_more:
+            return found
+        # `total` is counted on first use, by another call.
+        return stale(found.staleness, QueryResult(found.documents, True, None, collection, filter))
+
+    options = {} if consistency is None else {"consistency": consistency}
+    return "find", (filter, sort, limit, offset, fields), options, decode
+
+
+def fast_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
+    """The arguments for DocumentCalls.request, or None if the call cannot take the fast path."""
+    if name in _CONVERTED:
+        converted = _CONVERTED[name](*args, **kwargs)
         return None if converted is None else (converted, {})
-    if verb not in UNCHANGED or kwargs.get("consistency") is not None:
+    if name not in UNCHANGED or kwargs.get("consistency") is not None:
         return None
-    unset = {name for name in ("consistency", "ttl") if kwargs.get(name) is None}
-    return args, {name: value for name, value in kwargs.items() if name not in unset}
+    if not kwargs:
+        return args, kwargs
+    unset = {key for key in ("consistency", "ttl") if kwargs.get(key) is None}
+    return args, {key: value for key, value in kwargs.items() if key not in unset}
 
 
-def method_arguments(verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
+def method_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
     """The inverse: the fast path's `update` takes the time to live by position."""
-    if verb != "update":
+    if name != "update":
         return args, kwargs
     return args[:2], {} if args[2] is None else {"ttl": args[2]}
 
@@ -42,10 +122,10 @@ def update(
     return id, fields, ttl
 
 
-def edit_arguments(
+def _edit_arguments(
     id: Any, fields: Any, *, ttl: Any = None, array_filters: Any = None, consistency: Any = None
 ) -> tuple[Any, ...] | None:
-    """Convert the arguments of an update with operators for the verb "edit", or return None."""
+    """Convert the arguments of an update with operators for an EDIT, or return None."""
     return (id, fields, ttl) if array_filters is None and consistency is None else None
 
 
@@ -67,6 +147,9 @@ def compare_and_swap(
     return id, *wanted
 
 
+_REWRITTEN: dict[str, Callable[..., _Rewritten]] = {
+    each.__name__: each for each in (add, find, get, pop)
+}
 _CONVERTED: dict[str, Callable[..., tuple[Any, ...] | None]] = {
     "update": update,
     "compare_and_swap": compare_and_swap,

@@ -67,7 +67,7 @@ class SharedPool(Pool):
         except BROKEN as error:
             reraise_interrupt(error)
             return None
-        theirs, ours = connection.about["storage_mode"], self._config.storage_mode.value
+        theirs, ours = connection.server_info.storage_mode, self._config.storage_mode.value
         if theirs != ours:
             connection.close()
             raise ConfigError(
@@ -80,11 +80,10 @@ class SharedPool(Pool):
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
         # Opened for each connection: an engine that is served again has a new file.
-        about = connection.about
-        marks = current_marks(self.directory) if "turn" in about else None
-        if marks is not None and marks.instance == connection.instance:
-            slot = about["place"], about["turn"]
-            connection.had_no_effect = partial(self._had_no_effect, marks, *slot)
+        mark = connection.server_info.mark
+        if mark and (marks := current_marks(self.directory)):
+            if marks.instance == connection.instance:
+                connection.had_no_effect = partial(self._had_no_effect, marks, *mark)
         return connection
 
     def _had_no_effect(self, marks: MarkFile, slot: int, generation: int, request: int) -> bool:

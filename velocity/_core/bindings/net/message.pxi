@@ -19,6 +19,7 @@ cdef extern from "value/value.h":
     bint ascii_valid(const uint8_t *s, size_t size)
 
 DEF MESSAGE_DEPTH_MAX = 160  # a document's 128 levels, plus the envelope
+DEF ITEMS_PER_TURN = 8192  # of a list, after which other threads, such as an event loop, may run
 DEF RECENT_NAMES = 1024
 DEF RECENT_NAME_MAX = 64  # bytes
 
@@ -293,6 +294,9 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
     while p is not NULL and count:
         items.append(get_value(&p, next, r, depth + 1))
         count -= 1
+        if count and count % ITEMS_PER_TURN == 0:
+            with nogil:
+                pass
     if p is not next:
         raise ValueError("malformed message: invalid list")
     return items
