@@ -25,7 +25,8 @@ from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session
-from velocity.py.wire.values import decoded
+from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.values import call_encoder, decoded
 
 TURNS = 64  # locks that the collections share, by their numbers
 
@@ -56,6 +57,10 @@ class Writer:
         if is_deterministic(method.name, args, kwargs):
             return self.write_deterministic(
                 method, collection, self._encode(method, collection, args, kwargs)
+            )
+        if (default := self.proposer.config.default) is not None:  # once, as a client does
+            args, kwargs = arguments_of(
+                call_encoder({}, default, MESSAGE_MAX)((*args,), {**kwargs})
             )
         try:
             return self._evaluate(method, collection, args, kwargs)
