@@ -17,7 +17,7 @@ PATCH = "from gevent import monkey; monkey.patch_all()\n"
 IMPORT = "import velocity, velocity.py.shared.opening, velocity.py.server.serving\n"
 PROGRAM = """
 import gevent, os, sys
-from velocity.py.runtime import forks
+from velocity.py.runtime import forks, threads
 
 def exercise(db, reader):
     c = db.create_collection("c", if_not_exists=True)
@@ -61,6 +61,21 @@ with velocity.open("data", share=True), velocity.connect("unix:data/velocity.soc
         assert inherited and os.waitpid(child, 0)[1] == 0
         remote["c"].put("forked", {})
         assert waiting.get().id == "forked"
+
+# An upsert that waits for a native thread lets the greenlet run that releases this thread.
+with velocity.open() as db:
+    c, gate, holding = db.create_collection("c"), threads.native_lock(), []
+    def hold():
+        with c._upsert_lock():
+            holding.append(True)
+            gate.acquire()
+    with gate:
+        threads.BackgroundThread("holder", hold)
+        assert threads.wait_cooperatively(lambda _: holding, 60)
+        upserting = gevent.spawn(c.update_where, {"k": 1}, {"n": 1}, upsert=True)
+        gevent.sleep(0)
+        assert len(c) == 0
+    assert upserting.get() == 1
 
 try:
     velocity.open("node", cluster=velocity.ClusterConfig("a", "127.0.0.1:0"))

@@ -64,7 +64,7 @@ from velocity.py.language.arguments import (
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
 from velocity.py.records.enums import Consistency, choices
-from velocity.py.runtime.threads import native_lock
+from velocity.py.runtime.locks import shared_lock
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
@@ -83,8 +83,6 @@ Filter = Mapping[str, Any] | None
 Objects = Sequence[Mapping[str, Any]]
 
 REQUIRED: Any = object()  # pop has no default
-
-_upserting: AbstractContextManager[object] = native_lock()
 
 
 class Collection(QueryExecutor, MutableMapping[str, Any]):
@@ -1371,7 +1369,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def _upsert_lock(self) -> AbstractContextManager[object] | None:
         """Held from an upsert's last search to its insert. None if the backend has no such lock."""
-        return _upserting
+        return shared_lock((id(self._backend), self.name, self._number))
 
     def _ids(self) -> list[str]:
         return list(self)

@@ -20,6 +20,7 @@ from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.language.projections import Project
+from velocity.py.runtime.locks import LimitedLock, shared_lock
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
@@ -54,6 +55,9 @@ class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # 
     @property
     def _sharded(self) -> bool:
         return bool(read_metadata(self).get("shard", True))
+
+    def _upsert_lock(self) -> LimitedLock:
+        return shared_lock((id(self._engine.root), self._number))  # backends may share an engine
 
     def _job_store(self) -> JobStore:
         from velocity.py.embedded.queue import DirectJobStore, EngineJobStore

@@ -13,6 +13,7 @@ from velocity._core.errors import ConflictError
 from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.language.arguments import Sort
+from velocity.py.runtime.locks import LimitedLock
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.storage import reads, writes
 from velocity.py.storage.primitives import CatalogEntry
@@ -87,4 +88,5 @@ class StorageCollection(CollectionHandle):
             return super()._claim(*args, **kwargs)
 
     def _upsert_lock(self) -> AbstractContextManager[object] | None:
-        return self._backend.write_lock()
+        lock = self._backend.write_lock()  # an override bounds its own wait
+        return LimitedLock(lock) if lock is self._backend._write_lock else lock
