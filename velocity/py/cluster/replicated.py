@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
+from velocity._core.engine import check_write
 from velocity._core.errors import (
     DatabaseClosedError,
     NotFoundError,
@@ -17,17 +18,17 @@ from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
-from velocity.py.api.queue.store import JobStore
+from velocity.py.api.queue.store import ORDER, JobStore
 from velocity.py.api.watch import Watch
 from velocity.py.client.limits import with_lists
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.admission import admit, headroom
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.proposer import named
 from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import EmbeddedCollection, direct
+from velocity.py.embedded.queue import EngineJobStore
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
@@ -95,6 +96,8 @@ class LogWrites:
 class ReplicatedCollection(RpcCollection):
     """A collection that all nodes have."""
 
+    _backend: ReplicatedBackend
+
     def __init__(self, backend: ReplicatedBackend, name: str, number: int) -> None:
         super().__init__(backend, name, number)
         self._documents = LogWrites(backend, self)
@@ -138,6 +141,38 @@ class ReplicatedCollection(RpcCollection):
         if local is None or local._engine is not replica.engine:
             self._local = local = direct(handle_of(replica.db, self.name, self._number))
         return local
+
+
+class ReplicatedJobStore(JobStore):
+    """A queue whose writes are ordinary entries of the Raft log, with the cluster's time in their
+    arguments. A consumer waits on its own node's replica."""
+
+    jobs: ReplicatedCollection
+    wait_slice = EngineJobStore.wait_slice
+
+    claim = headroom()(JobStore.claim)
+    change = headroom()(JobStore.change)
+    renew = headroom()(JobStore.renew)
+
+    def time(self) -> int:
+        return self.jobs._node.now()
+
+    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
+        backend = self.jobs._backend
+        if not backend.writer.claims.accepts(filter, update):
+            return super()._update_first(filter, update)
+        check_write(self.jobs)
+        try:
+            return backend.writer.claims.claim(self.jobs, filter, ORDER, update, return_new=True)
+        finally:
+            backend.writes.count += 1
+
+    def wait(self, topics: Sequence[str], duration: int) -> int:
+        jobs = self.jobs
+        jobs._node.before_read(jobs._backend.config.timeout)  # fails on a partitioned node
+        return jobs._node.replica.reading(
+            lambda _: EngineJobStore(jobs._in_replica()).wait(topics, duration)
+        )
 
 
 class NodeConversation:

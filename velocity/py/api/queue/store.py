@@ -122,9 +122,12 @@ class JobStore:
                 "$inc": {"attempts": 1, "claims": 1},
                 "$max": {"claimed": now},
             }
-            job = self.jobs.find_one_and_update(ready_in(topics), update, ORDER)
+            job = self._update_first(ready_in(topics), update)
             if job is None or job.expires is None or self._apply(self._without_expiry(job)):
                 return job
+
+    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
+        return self.jobs.find_one_and_update(filter, update, ORDER)
 
     def _without_expiry(self, job: Document, **changes: Any) -> Op:
         return "replace", self.jobs, job.id, {**job.to_dict(), **changes}, None, job._stamp

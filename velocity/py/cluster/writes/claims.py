@@ -13,6 +13,7 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update
 from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
 from velocity.py.cluster.writes.proposer import Proposer, named
@@ -36,6 +37,17 @@ class Claims:
         self._reserved: dict[int, list[str]] = {}  # first candidates in flight, by collection
         self._window = WINDOW_MIN
 
+    def accepts(
+        self, filter: Any, update: Any = None, array_filters: Any = None, ttl: Any = None
+    ) -> bool:
+        """Whether every node can evaluate a claim with these arguments."""
+        return (
+            self._proposer.is_upgraded
+            and is_deterministic_filter(filter)
+            and is_deterministic_update(update, array_filters)
+            and (update is None or self._proposer.validator.accepts_update(update, ttl))
+        )
+
     def claim(
         self,
         collection: Collection,
@@ -45,7 +57,7 @@ class Claims:
         return_new: bool = False,
         ttl: Any = None,
     ) -> Document | None:
-        """Update the first match, or delete it if `update` is None. Both must be closed."""
+        """Update the first match, or delete it if `update` is None. Requires: `accepts`."""
         proposer, order = self._proposer, sort_of(sort)
         deadline = steady_clock() + proposer.timeout
         while True:

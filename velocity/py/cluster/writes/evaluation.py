@@ -22,11 +22,7 @@ from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.claims import key_of
-from velocity.py.cluster.state.closed import (
-    deterministic_part,
-    is_deterministic_filter,
-    is_deterministic_update,
-)
+from velocity.py.cluster.state.closed import deterministic_part
 from velocity.py.cluster.state.operations import Search
 from velocity.py.cluster.state.replica import APPLIED
 from velocity.py.cluster.writes.claims import Claims
@@ -47,7 +43,7 @@ class NeedsUpgradeError(Exception):
     """Protocol version 1 cannot carry the effects of this call."""
 
 
-class Evaluation(RpcBackend):
+class EffectsBackend(RpcBackend):
     """The backend of one call.
 
     Attributes:
@@ -91,7 +87,7 @@ class Evaluation(RpcBackend):
         except NotFoundError:
             node.read_barrier(self.proposer.timeout)
             level = node.replica.reading(lambda db: handle_of(db, name, number).level)
-        return EvaluatedCollection(self, name, number, level)
+        return EffectsCollection(self, name, number, level)
 
     def _begin_attempt(self) -> None:
         if self._since is None:
@@ -186,25 +182,15 @@ class Evaluation(RpcBackend):
         return versions
 
 
-class EvaluatedCollection(CollectionHandle):
-    """A collection of an Evaluation. Claims that every node can evaluate never conflict."""
+class EffectsCollection(CollectionHandle):
+    """A collection of an EffectsBackend. Claims that every node can evaluate never conflict."""
 
-    _backend: Evaluation
+    _backend: EffectsBackend
     _intercepts = False
     _stale = False
 
     def _upsert_lock(self) -> AbstractContextManager[object]:
         return nullcontext()  # the guarded search orders the upserts of all nodes
-
-    def _is_closed(
-        self, filter: Any, update: Any = None, array_filters: Any = None, ttl: Any = None
-    ) -> bool:
-        return (
-            self._backend.proposer.is_upgraded
-            and is_deterministic_filter(filter)
-            and is_deterministic_update(update, array_filters)
-            and (update is None or self._backend.proposer.validator.accepts_update(update, ttl))
-        )
 
     def _claim(
         self,
@@ -216,11 +202,11 @@ class EvaluatedCollection(CollectionHandle):
         ttl: Any = None,
         array_filters: Objects | None = None,
     ) -> Document | None:
-        filter = self._plain_filter(filter)
+        filter, claims = self._plain_filter(filter), self._backend.claims
         if isinstance(changes, dict):
             changes = plain(changes, self._backend.default)
-        if changes is not None and self._is_closed(filter, changes, array_filters, ttl):
-            document = self._backend.claims.claim(self, filter, sort, changes, return_new, ttl)
+        if changes is not None and claims.accepts(filter, changes, array_filters, ttl):
+            document = claims.claim(self, filter, sort, changes, return_new, ttl)
             if document is not None:
                 return document
             if not upsert:
@@ -229,7 +215,7 @@ class EvaluatedCollection(CollectionHandle):
         return super()._claim(filter, changes, sort, upsert, return_new, ttl, array_filters)
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
-        if self._is_closed(filter):
+        if self._backend.claims.accepts(filter):
             return self._backend.claims.claim(self, filter, sort, None)
         return super()._take(filter, sort)
 
@@ -243,7 +229,7 @@ class EvaluatedCollection(CollectionHandle):
         changes, _, array_filters = update.given
         at_most_one = type(limit) is int and limit == 1
         at_most_one = at_most_one or (limit is None and isinstance(filter.get(ID), str))
-        if at_most_one and self._is_closed(filter, changes, array_filters):
+        if at_most_one and self._backend.claims.accepts(filter, changes, array_filters):
             return int(self._claim(filter, changes, None, upsert, True) is not None)
         self._backend.guards_searches = True
         return super()._update_where(filter, update, limit, upsert)

@@ -16,7 +16,11 @@ from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
-from velocity.py.cluster.writes.evaluation import SEARCH_CONDITIONS, Evaluation, NeedsUpgradeError
+from velocity.py.cluster.writes.evaluation import (
+    SEARCH_CONDITIONS,
+    EffectsBackend,
+    NeedsUpgradeError,
+)
 from velocity.py.cluster.writes.proposer import Proposer
 from velocity.py.cluster.writes.validation import check_catalog_change
 from velocity.py.config.settings import Config
@@ -36,7 +40,7 @@ class Writer:
 
     def __init__(self, node: Node, config: Config) -> None:
         self.proposer = Proposer(node, config)
-        self._claims = Claims(self.proposer)
+        self.claims = Claims(self.proposer)
         self._turns = [threading.Lock() for _ in range(TURNS)]
 
     def write(
@@ -129,7 +133,7 @@ class Writer:
     ) -> Any:
         turn = self._turns[0 if collection is None else collection._number % TURNS]
         attempts = Attempts(self.proposer, method.name, turn)
-        with closing(Evaluation(self.proposer, self._claims, attempts)) as backend:
+        with closing(EffectsBackend(self.proposer, self.claims, attempts)) as backend:
             if collection is None:
                 call = WireCall(method, None, [*args], {**kwargs})
                 return execute(VelocityDB(backend=backend), call, Session())
