@@ -24,7 +24,8 @@ def test_unknown_collection_or_consistency_level(consistency, ending):
 
 
 @pytest.mark.parametrize(
-    ("expression", "hint"), [("@dayly", "Did you mean '@daily'"), ("@x", "Use one of @yearly, ")]
+    ("expression", "hint"),
+    [("@dayly", "Did you mean '@daily'"), ("@x", "expected one of @yearly, ")],
 )
 def test_unknown_cron_descriptor(expression, hint):
     with pytest.raises(QueryError, match=hint):

@@ -289,7 +289,8 @@ def test_other_collections_and_the_grants_stay_hidden(connect):
     for call in (client.collection, client.drop_collection):
         with pytest.raises(NotFoundError) as raised:
             call("secrets2")
-        assert "'secrets'" not in str(raised.value)
+        assert "'secrets'" not in str(raised.value) + repr(vars(raised.value))
+        assert "Otherwise" not in str(raised.value)
     with pytest.raises(NotFoundError, match="Did you mean 'secrets'"):
         connect(READER).collection("secrets2")
     assert set(client.health().checks.values()) <= {"ok", "warning"}

@@ -24,7 +24,7 @@ from velocity.py.cli import main
 from velocity.py.cli.common import database
 from velocity.py.console import sampler
 from velocity.py.console.sources import Source
-from velocity.py.wire.errors import OUTCOME_TEXT
+from velocity.py.wire.errors import unavailable
 
 APPLICATION = """
 import sys, velocity
@@ -123,10 +123,8 @@ def test_a_deleted_directory_is_reported_as_such(tmp_path):
 
 def test_an_outage_has_no_advice_about_writes():
     with velocity.open() as db:
-        error = velocity.UnavailableError(
-            f"no reply. {OUTCOME_TEXT['unknown']}. Cause: x", "unknown"
-        )
-        assert Source(db).subject.message_of(error) == "no reply. Cause: x"
+        error = unavailable("no reply", "unknown", remedy="Check x")
+        assert Source(db).subject.message_of(error) == "no reply. Check x"
 
 
 def test_a_directory_that_is_replaced(tmp_path):

@@ -49,12 +49,12 @@ class VelocityError(Exception):
         text += advice_text(self.suggestions, self.remedy)
         # Pickle, copy and the clients of earlier releases rebuild the message from `args`.
         self.args = (*self.args[:-1], text)
-        if isinstance(self, OSError) and self.strerror:
-            self.strerror = text
+        if isinstance(error := self, OSError) and error.strerror:
+            error.strerror = text
         return self
 
     @classmethod
-    def from_error(cls: type[E], error: Exception, prefix: str = "") -> E:
+    def from_error(cls: type[E], error: Exception | str, prefix: str = "") -> E:
         """Return an error of this class with the attributes of another, and `prefix` before it."""
         if not isinstance(error, VelocityError):
             return cls(f"{prefix}{error}")

@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from velocity._core.errors import ConfigError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import unknown_name_error
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
@@ -104,8 +104,8 @@ def _parameters(query: str, types: dict[str, type], kind: str) -> dict[str, Any]
         if not separator:
             raise ConfigError("each parameter of a URL must have the form name=value")
         if name not in types:
-            hint = did_you_mean(name, types) or f". Expected one of {', '.join(sorted(types))}"
-            raise ConfigError(f"unknown parameter {name!r:.80} in the URL of {kind}{hint}")
+            problem = f"unknown parameter {name!r:.80} in the URL of {kind}"
+            raise unknown_name_error(ConfigError, problem, name, sorted(types))
         if name in found:
             raise ConfigError(f"the URL has the parameter {name!r} twice")
         found[name] = _converted(text, types[name])

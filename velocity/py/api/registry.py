@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.local_backends import load
 from velocity.py.runtime.extras import missing_extra
@@ -83,8 +83,9 @@ def _velocity_url(url: str, options: ConnectOptions) -> Backend:
     # Reject these first: errors quote an address, which would show a password.
     if "@" in addresses:
         raise ConfigError(
-            "a velocity:// URL must not have credentials. Pass tls=TLSConfig(...) to authenticate, "
-            "or a token"
+            "a velocity:// URL must not have credentials",
+            code="credentials_in_url",
+            remedy="Pass tls=TLSConfig(...) to authenticate, or a token",
         )
     if "?" in addresses:
         raise ConfigError(
@@ -159,12 +160,12 @@ def _installed(scheme: str) -> Factory:
     found = {point.value: point for point in _entry_points() if point.name.lower() == scheme}
     if not found:
         known = sorted(_schemes())
+        near = similar(scheme, known)
+        remedy = None if near else "Install the package that provides its backend"
         if scheme in ("http", "https"):
-            hint = ". HTTP serves only the web UI. Use the server's --listen address, as HOST:PORT"
-        else:
-            hint = did_you_mean(scheme, known) or ". Install the package that provides its backend"
-        expected = " or ".join(map(repr, known))
-        raise ConfigError(f"unknown URL scheme {scheme!r}: expected {expected}{hint}")
+            remedy = "HTTP serves only the web UI. Use the server's --listen address, as HOST:PORT"
+        problem = f"unknown URL scheme {scheme!r}: expected {' or '.join(map(repr, known))}"
+        raise ConfigError(problem, suggestions=near, remedy=remedy)
     if len(found) > 1:
         raise ConfigError(
             f"several packages provide the URL scheme {scheme!r}: {', '.join(sorted(found))}. "

@@ -48,17 +48,23 @@ from velocity.py.console.attachment import MANIFEST
 from velocity.py.formats.errors import InputError
 
 EXIT_PROBLEM = 1
-# Advice in the library's error messages, and its equivalent on the command line.
-CLI_ADVICE = {
-    "Use share=True in every process, or read_only=True to read without the lock": (
-        "Stop that process, or have it open the database with share=True. "
-        "If it is `velocity serve`, use --connect"
-    ),
-    "tls=TLSConfig(...)": "--tls-ca, --tls-cert and --tls-key",
-    "insecure=True": "--insecure",
-    "overwrite=True": "--overwrite",
-    "consistency='strong', or leave": "--consistency strong, or leave",
-    "open it with cluster=ClusterConfig(...)": "connect to the node with --connect",
+_LOCKED = (
+    "Stop that process, or have it open the database with share=True. "
+    "If it is `velocity serve`, use --connect"
+)
+_TLS = "--tls-ca, --tls-cert and --tls-key"
+# By error code, the replacements for remedies that name arguments of the Python API.
+REMEDIES = {
+    "locked": _LOCKED,
+    "owner_unreachable": _LOCKED,
+    "tls_expected": f"The server may require TLS. If so, pass {_TLS}",
+    "tls_required": f"Pass {_TLS}, or --insecure to disable encryption and authentication",
+    "credentials_in_url": f"Pass {_TLS} to authenticate, or a token",
+    "node_directory": "To change data, connect to the node with --connect",
+    "copy_target_differs": "Drop it there, leave it out of the copy, or pass --overwrite",
+    "copy_source_differs": "Resume with that source, or pass --overwrite to replace it",
+    "copy_target_written": "To discard these writes and resume, pass --overwrite",
+    "copy_requires_strong": "Pass --consistency strong, or leave the collection out of the copy",
 }
 EPILOG = """\
 Run 'velocity COMMAND --help' for the options and examples of a command.
@@ -192,9 +198,9 @@ def _discard_output() -> None:
 
 
 def _fail(command: str, error: Exception, code: int) -> int:
+    if isinstance(error, VelocityError) and error.remedy and error.code in REMEDIES:
+        error.amend(remedy=REMEDIES[error.code])
     text = " ".join(str(error).split())
-    for advice, equivalent in CLI_ADVICE.items():
-        text = text.replace(advice, equivalent)
     if isinstance(error, OSError) and error.strerror:
         text = error.strerror
     print_notice(f"{command}: {text}")

@@ -158,8 +158,9 @@ class OfflineBackend(EmbeddedBackend):
         if call.method.access is Access.WRITE:
             raise ReadOnlyError(
                 f"{self._config.data_dir}: the data directory of a cluster node is read-only when "
-                "opened directly, because the other nodes would miss the write. To change data, "
-                "open it with cluster=ClusterConfig(...)"
+                "opened directly, because the other nodes would miss the write",
+                code="node_directory",
+                remedy="To change data, open it with cluster=ClusterConfig(...)",
             )
         return call.run()
 

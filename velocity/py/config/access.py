@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import Any
 
 from velocity._core.errors import ConfigError
-from velocity._core.suggestions import did_you_mean, suggest_or_list
+from velocity._core.suggestions import similar, unknown_name_error
 
 _TOKEN_HASH = re.compile(r"sha256:[0-9a-f]{64}")
 _HASH_ADVICE = "Generate a token and its hash with `velocity token`"
@@ -58,8 +58,8 @@ class Grant:
     def __post_init__(self) -> None:
         if not isinstance(self.role, str) or self.role not in ROLES:
             raise ConfigError(
-                f"role must be one of {', '.join(map(repr, ROLES))}, got {self.role!r:.80}"
-                + did_you_mean(self.role, ROLES)
+                f"role must be one of {', '.join(map(repr, ROLES))}, got {self.role!r:.80}",
+                suggestions=similar(self.role, ROLES),
             )
         self._make_tuple("certificates")
         self._make_tuple("token_hashes")
@@ -120,7 +120,7 @@ def access_setting(access: Any) -> tuple[Grant, ...]:
         try:
             grants.append(_grant(each))
         except ConfigError as error:
-            raise ConfigError(f"access[{position}]: {error}") from None
+            raise ConfigError.from_error(error, f"access[{position}]: ") from None
     return tuple(grants)
 
 
@@ -134,7 +134,7 @@ def _grant(given: Any) -> Grant:
         if name in ("token", "tokens"):
             raise ConfigError(f"tokens must be given as token_hashes. {_HASH_ADVICE}")
         if name not in known:
-            raise ConfigError(f"unknown setting {name!r:.80}{suggest_or_list(name, known)}")
+            raise unknown_name_error(ConfigError, f"unknown setting {name!r:.80}", name, known)
     if "role" not in given:
         raise ConfigError("missing required setting 'role'")
     return Grant(**given)

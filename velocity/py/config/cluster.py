@@ -9,7 +9,7 @@ from dataclasses import MISSING, dataclass, field, fields
 from typing import Any, TypeVar
 
 from velocity._core.errors import ConfigError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.extras import missing_extra
@@ -164,7 +164,9 @@ def _from_mapping(kind: type[_Settings], settings: Mapping[str, Any], noun: str)
     known = {each.name: each for each in fields(kind)}
     for name in settings:
         if name not in known:
-            raise ConfigError(f"cluster: unknown {noun} {name!r:.80}{did_you_mean(name, known)}")
+            raise ConfigError(
+                f"cluster: unknown {noun} {name!r:.80}", suggestions=similar(name, known)
+            )
     for name, each in known.items():
         if name not in settings and each.default is MISSING and each.default_factory is MISSING:
             raise ConfigError(f"cluster: missing required {noun} {name!r}")

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
-from velocity._core.suggestions import did_you_mean, suggest_or_list
+from velocity._core.suggestions import similar, unknown_name_error
 from velocity.py.config.sizes import size_of
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 
@@ -77,9 +77,9 @@ def _enum(kind: type[_E], name: str, value: object) -> _E:
     try:
         return kind(value)
     except ValueError:
-        hint = did_you_mean(value, (member.value for member in kind))
+        found = similar(value, (member.value for member in kind))
         raise ConfigError(
-            f"invalid {name} {value!r:.80}: expected one of {choices(kind)}{hint}"
+            f"invalid {name} {value!r:.80}: expected one of {choices(kind)}", suggestions=found
         ) from None
 
 
@@ -316,7 +316,7 @@ class Config:
         if unknown:
             name = next(iter(unknown))
             known = [field.name for field in fields(self)]
-            raise ConfigError(f"unknown setting {name!r:.80}{suggest_or_list(name, known)}")
+            raise unknown_name_error(ConfigError, f"unknown setting {name!r:.80}", name, known)
         if default is not None and not callable(default):
             _reject("default", default, "a callable or None")
         directory = _directory(data_dir)
@@ -437,7 +437,7 @@ class Config:
         try:
             return cls.from_dict({**settings, **overrides})
         except ConfigError as error:
-            raise ConfigError(f"{path}: {error}") from None
+            raise ConfigError.from_error(error, f"{path}: ") from None
 
     def engine_settings(self) -> dict[str, Any]:
         """Return the settings as keyword arguments for the storage engine. For internal use."""

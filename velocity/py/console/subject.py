@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from copy import copy
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
 from velocity import __version__
-from velocity._core.errors import DatabaseClosedError, UnavailableError
+from velocity._core.errors import DatabaseClosedError, UnavailableError, VelocityError
 from velocity.py.client.remote import RemoteBackend
 from velocity.py.console.attachment import STORED, Attachment, check_exists
 from velocity.py.embedded.backend import EmbeddedBackend
@@ -18,7 +19,6 @@ from velocity.py.monitoring.measured import figures
 from velocity.py.records.results import Health
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
-from velocity.py.wire.errors import OUTCOME_TEXT
 
 _OWNER_CHECKS = "compaction", "expiry", "recovery"  # a follower has them, but does none of this
 
@@ -106,10 +106,7 @@ class Subject:
                 check_exists(directory)
             except InputError as missing:
                 return str(missing)
-        message = str(error)
-        for outcome in OUTCOME_TEXT.values():
-            message = message.replace(f". {outcome}", "")
-        return message
+        return str(copy(error).amend(effect=None) if isinstance(error, VelocityError) else error)
 
     def describe(self) -> Description:
         backend: Any = self.db._backend

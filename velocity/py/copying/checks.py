@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, cast
 
 from velocity._core.errors import ConfigError, NotFoundError, SchemaError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -68,8 +68,8 @@ def _share_a_catalog(source: VelocityDB, target: VelocityDB) -> bool:
 def check_names(names: list[str], unfinished: list[str], options: Options) -> None:
     """Reject unknown names. One that was dropped since an earlier run is in `unfinished`."""
     for name in sorted({*(options.collections or ()), *options.unsharded} - {*names, *unfinished}):
-        hint = did_you_mean(name, names)
-        raise NotFoundError(f"collection {name!r} does not exist in the source{hint}")
+        found = similar(name, names)
+        raise NotFoundError(f"collection {name!r} does not exist in the source", suggestions=found)
     for name in sorted(options.unsharded):
         if not options.selects(name):
             raise ConfigError(f"unsharded collection {name!r} must be among the copied collections")
@@ -101,7 +101,9 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
     if definition.has_unique and not keeps_modified(target, definition):
         raise ConfigError(
             f"collection {name!r} has a unique index, which an eventual collection of a cluster "
-            f"cannot have. Pass consistency='strong', {_EXCLUDE}"
+            "cannot have",
+            code="copy_requires_strong",
+            remedy=f"Pass consistency='strong', {_EXCLUDE}",
         )
     if definition.has_unique and not (target.capabilities.unique_indexes or is_node(target)):
         raise ConfigError(
@@ -132,23 +134,23 @@ def check_vacant(
     name, existing = source.name, target._handle(source.name)
     if name in unfinished:
         raise ConfigError(
-            f"collection {name!r} of the target is an unfinished copy from {unfinished[name]}. "
-            "Resume with that source, or pass overwrite=True to replace it"
+            f"collection {name!r} of the target is an unfinished copy from {unfinished[name]}",
+            code="copy_source_differs",
+            remedy="Resume with that source, or pass overwrite=True to replace it",
         )
     found = Definition.of(existing)
     if next(existing.scan(limit=1), None) is not None:
         comparison = Comparison(keeps_modified(target, found))
         if comparison.differences(pairs(source, existing)):
-            raise ConfigError(
-                f"collection {name!r} of the target has other documents than the source, and no "
-                f"copy to it is unfinished. {_OVERWRITE}"
-            )
+            raise _differs(name, "other documents than the source, and no copy to it is unfinished")
     has_rules = found.schema is not None or found.indexes
     if found.level is not definition.level or (has_rules and not found.has_rules_of(definition)):
-        raise ConfigError(
-            f"collection {name!r} of the target has a different schema, indexes or consistency "
-            f"level. {_OVERWRITE}"
-        )
+        raise _differs(name, "a different schema, indexes or consistency level")
+
+
+def _differs(name: str, what: str) -> ConfigError:
+    problem = f"collection {name!r} of the target has {what}"
+    return ConfigError(problem, code="copy_target_differs", remedy=_OVERWRITE)
 
 
 def check_untouched(target: VelocityDB, name: str, marker: Marker) -> None:
@@ -161,7 +163,9 @@ def check_untouched(target: VelocityDB, name: str, marker: Marker) -> None:
         raise ConfigError(
             f"collection {name!r} of the target was written after its unfinished copy stopped, "
             f"last in document {newest.id!r:.80}. To keep the target as it is, drop its collection "
-            f"{MARKER!r}. To discard these writes and resume, pass overwrite=True"
+            f"{MARKER!r}",
+            code="copy_target_written",
+            remedy="To discard these writes and resume, pass overwrite=True",
         )
 
 

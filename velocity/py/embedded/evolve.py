@@ -138,10 +138,11 @@ def filling() -> Iterator[None]:
     try:
         yield
     except (SchemaError, UniqueError) as error:
-        raise type(error)(
-            f"{error}. The new schema is in effect, but its defaults and conversions have not "
-            "been applied to all documents. Fix this document and call evolve() again"
-        ) from error
+        raise error.amend(
+            effect="The new schema is in effect, but its defaults and conversions have not been "
+            "applied to all documents",
+            remedy="Fix this document and call evolve() again",
+        ) from None
 
 
 def _switch_schema(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:

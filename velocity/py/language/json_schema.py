@@ -47,11 +47,11 @@ def compile_schema(spec: Any) -> Check:
                 raise QueryError(f"{name} must be a string, got {kind_of(argument)}")
             continue
         if name not in _KEYWORDS:
-            raise QueryError(unknown_name("keyword", name, [*_KEYWORDS, *_TEXTS]))
+            raise unknown_name("keyword", name, [*_KEYWORDS, *_TEXTS])
         try:
             checks.append(_KEYWORDS[name](argument, spec))
         except QueryError as error:
-            raise QueryError(f"{name}: {error}") from None
+            raise QueryError.from_error(error, f"{name}: ") from None
     return lambda value: all(check(value) for check in checks)
 
 
@@ -59,7 +59,7 @@ def _names(argument: Any, known: Any) -> set[str]:
     names = argument if isinstance(argument, (list, tuple)) else [argument]
     for name in names:
         if not isinstance(name, str) or name not in known:
-            raise QueryError(unknown_name("type", name, sorted(known)))
+            raise unknown_name("type", name, sorted(known))
     if not names:
         raise QueryError("at least one type is required")
     return set(names)
@@ -183,7 +183,7 @@ def _inner(name: str, spec: Any) -> Check:
     try:
         return compile_schema(spec)
     except QueryError as error:
-        raise QueryError(f"{name}: {error}") from None
+        raise QueryError.from_error(error, f"{name}: ") from None
 
 
 def _pattern_properties(argument: Any, _spec: Any) -> Check:

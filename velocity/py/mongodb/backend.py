@@ -11,7 +11,7 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity._core.errors import NotFoundError, PermissionDeniedError
+from velocity._core.errors import NotFoundError, PermissionDeniedError, collection_dropped_error
 from velocity.py.api.backend import Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
@@ -24,7 +24,7 @@ from velocity.py.mongodb.admin import MongoAdmin
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions import ddl
-from velocity.py.mongodb.definitions.catalog import Catalog, dropped
+from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import identity, indexes_of
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.reads.searches import Searches
@@ -92,7 +92,7 @@ class MongoBackend(StorageBackend):
         self.check_open()
         definition = self.definitions.current(collection._number)
         if definition.name != collection.name:
-            raise dropped(collection.name)
+            raise collection_dropped_error(collection.name)
         return Source(self.connection, self.definitions, definition)
 
     def entry_of(self, collection: Collection) -> CatalogEntry:

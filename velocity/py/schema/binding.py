@@ -11,7 +11,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, fields_of
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.places import Place, stored_names
@@ -287,8 +287,8 @@ def _special(model: Any, argument: str, name: Any, alias: str) -> Special | None
         if each.attribute == name:
             return each
     raise SchemaError(
-        f"{argument} must be a field of {model.__name__}, got {name!r:.80}"
-        + did_you_mean(name, [each.attribute for each in fields])
+        f"{argument} must be a field of {model.__name__}, got {name!r:.80}",
+        suggestions=similar(name, [each.attribute for each in fields]),
     )
 
 

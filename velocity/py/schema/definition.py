@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.values.equality import copied, values_equal
 
@@ -261,10 +261,10 @@ class Schema(SchemaAliases):
             _check_keys(d, ("name", "strict", "fields"), "schema")
             schema = cls(d.get("name", ""), d.get("strict", False))
         except SchemaError as error:
-            if "fields" in d or str(error).endswith("?"):  # it already has a suggestion
-                raise
-            example = "{'fields': {'name': 'string'}}"
-            raise SchemaError(f"{error}. Put the fields under 'fields', as in {example}") from None
+            if "fields" not in d and not error.suggestions:
+                example = "{'fields': {'name': 'string'}}"
+                error.amend(remedy=f"Put the fields under 'fields', as in {example}")
+            raise
         fields = d.get("fields", {})
         if not isinstance(fields, Mapping):
             kind = type(fields).__name__
@@ -335,8 +335,8 @@ def _field_type(name: str, given: object) -> FieldType:
     except ValueError:
         known = FieldType.__members__
         raise SchemaError(
-            f"field {name!r}: unknown type {given!r:.80}: expected one of "
-            f"{', '.join(known)}{did_you_mean(given, known)}"
+            f"field {name!r}: unknown type {given!r:.80}: expected one of {', '.join(known)}",
+            suggestions=similar(given, known),
         ) from None
 
 
@@ -344,6 +344,6 @@ def _check_keys(d: Mapping[str, Any], known: tuple[str, ...], what: str) -> None
     for key in d:
         if key not in known:
             raise SchemaError(
-                f"{what}: unknown key {key!r:.80}: expected one of "
-                f"{', '.join(known)}{did_you_mean(key, known)}"
+                f"{what}: unknown key {key!r:.80}: expected one of {', '.join(known)}",
+                suggestions=similar(key, known),
             )

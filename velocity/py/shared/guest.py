@@ -113,7 +113,9 @@ class SharedPool(Pool):
             except DatabaseLockedError as error:
                 cause = owner_unreachable(error)
             if time.monotonic() >= end:
-                raise UnavailableError.from_error(cause).amend(outcome="not-applied")
+                raise UnavailableError.from_error(cause).amend(
+                    outcome="not-applied", code="owner_unreachable"
+                )
             time.sleep(PAUSE)
         return connection
 

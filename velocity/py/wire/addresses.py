@@ -50,8 +50,10 @@ class Address(NamedTuple):
         """Raise ConfigError for a non-loopback address without TLS, unless `insecure` is set."""
         if not (self.is_local or tls or insecure):
             raise ConfigError(
-                f"{self.text} is not a loopback address and requires TLS. Pass "
-                "tls=TLSConfig(...), or insecure=True to disable encryption and authentication"
+                f"{self.text} is not a loopback address and requires TLS",
+                code="tls_required",
+                remedy="Pass tls=TLSConfig(...), or insecure=True to disable encryption and "
+                "authentication",
             )
 
     @property

@@ -20,9 +20,9 @@ _CODES = {
     "shutting_down": _STOPS,
     "unsupported_method": "the server does not support the method |this server knows no call ",
     "not_a_cluster": "this database is (not part|no node) of a cluster",
-    "collection_not_found": r"collection \S+ does not exist",
-    "collection_dropped": r"collection \S+ was (dropped|renamed)",
-    "document_not_found": r"collection \S+ has no document ",
+    "collection_not_found": "collection '[^']*' does not exist",
+    "collection_dropped": "collection '[^']*' was (dropped|renamed)",
+    "document_not_found": "collection '[^']*' has no document ",
     "document_exists": "document .* already exists in collection ",
 }
 

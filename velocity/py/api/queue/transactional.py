@@ -97,7 +97,9 @@ def _completions_in(tx: Transaction, queue: Queue, jobs: list[Job]) -> list[Op]:
             job._ended(False)
             raise ConflictError(
                 f"job {job.id!r} in {job._queue.name!r} is no longer held: its lease has ended, or "
-                "it is settled. Nothing was written. Do not retry the transaction"
+                "it is settled. Nothing was written",
+                code="lease_lost",
+                remedy="Do not retry the transaction",
             )
         ops.append((op[0], handle, *op[2:]))
     return ops

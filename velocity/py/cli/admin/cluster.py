@@ -200,7 +200,7 @@ def _connect_to_node(options: argparse.Namespace) -> Iterator[VelocityDB]:
         try:
             yield db
         except ConfigError as error:
-            if "not part of a cluster" not in str(error):
+            if error.code != "not_a_cluster":
                 raise
             address = str(address_of_server(options))
             if address.lower().startswith(MONGODB):

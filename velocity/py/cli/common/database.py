@@ -16,7 +16,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
@@ -154,8 +154,9 @@ def collection_of(db: VelocityDB, name: str) -> Collection:
         names = db.list_collections()
         listed = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
         existing = f". Existing collections: {listed}" if names else ". The database is empty"
-        hint = did_you_mean(name, names) or existing
-        raise NotFoundError(f"collection {name!r} does not exist{hint}")
+        near = similar(name, names)
+        problem = f"collection {name!r} does not exist{'' if near else existing}"
+        raise NotFoundError(problem, suggestions=near)
     return db.collection(name)
 
 

@@ -29,6 +29,14 @@ class _Given(NamedTuple):
     source: str
 
 
+def _problem_of(settings: Mapping[str, Any]) -> str | None:
+    try:
+        Config.from_dict(settings)
+    except ConfigError as error:
+        return error.problem
+    return None
+
+
 def warn(options: argparse.Namespace, text: str) -> None:
     print_notice(f"velocity {options.command}: warning: {text}")
 
@@ -97,15 +105,17 @@ class Settings:
         return self._build(settings)
 
     def _build(self, settings: Mapping[str, Any]) -> Config:
-        """Call Config.from_dict. An error that mentions a setting of the file names the file."""
+        """Call Config.from_dict. An error that does not occur without the file names the file."""
         try:
             return Config.from_dict(settings)
         except ConfigError as error:
-            words = set(re.findall(r"[\w-]+", str(error)))
-            for name, given in self._given.items():
-                if given.precedence == _FILE and words.intersection(name.split(".")):
-                    raise ConfigError(f"{given.source}: {error}") from None
-            raise
+            of_file = {
+                name.split(".")[0] for name, by in self._given.items() if by.precedence == _FILE
+            }
+            rest = {name: settings[name] for name in settings if name not in of_file}
+            if not of_file or _problem_of({"data_dir": os.curdir, **rest}) == error.problem:
+                raise
+            raise ConfigError.from_error(error, f"{self._options.config}: ") from None
 
     def _data_dir_in_memory(self) -> str | None:
         """Reconcile memory-only mode with a data directory: the mode must take precedence."""

@@ -41,8 +41,8 @@ def open_for_writing(options: argparse.Namespace, create: bool = False) -> Veloc
             return through_node(admin)
         except VelocityError as error:
             raise InputError(
-                f"{path}: cannot reach the node that has this directory open: {error}. Use "
-                "--connect with its address, and --tls-ca, --tls-cert and --tls-key if it "
+                f"{path}: cannot reach the node that has this directory open: {error.problem}. "
+                "Use --connect with its address, and --tls-ca, --tls-cert and --tls-key if it "
                 "requires TLS"
             ) from None
 

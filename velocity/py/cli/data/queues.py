@@ -10,7 +10,7 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.errors import NotFoundError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue.arguments import checked_topic
 from velocity.py.api.queue.job import JobInfo
@@ -90,8 +90,9 @@ def _add_topic(parser: Parser, help: str) -> None:
 def _queue_of(db: VelocityDB, name: str) -> Queue:
     """Return the queue without creating it. Raises NotFoundError."""
     if name not in (names := db.list_queues()):
-        hint = did_you_mean(name, names) or ". Run 'velocity queue' to list the queues"
-        raise NotFoundError(f"queue {name!r:.80} does not exist{hint}")
+        near = similar(name, names)
+        remedy = None if near else "Run 'velocity queue' to list the queues"
+        raise NotFoundError(f"queue {name!r:.80} does not exist", suggestions=near, remedy=remedy)
     return db.queue(name, create=False)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import groupby, islice
@@ -47,7 +46,6 @@ from velocity.py.records.operation import BatchOperation
 from velocity.py.values.ids import new_id
 
 BATCH = 500  # objects
-_POSITION = re.compile(r"^operation \d+: ")  # in a batch, which the caller does not see
 
 NewDocument = tuple[str, dict[str, Any]]  # the id and the fields
 
@@ -103,9 +101,9 @@ def _store(data: Data, batch: list[Any]) -> None:
     try:
         data.db.batch(inserts)
     except (DuplicateKeyError, UniqueError) as error:
-        raise DuplicateKeyError(_POSITION.sub("", str(error))) from None
+        raise DuplicateKeyError.from_error(error).amend(position=None) from None
     except SchemaError as error:
-        raise SchemaError(_POSITION.sub("", str(error))) from None
+        raise error.amend(position=None) from None  # the caller does not see the batch
 
 
 def _inserts(data: Data, item: Any) -> Iterator[BatchOperation]:

@@ -26,7 +26,7 @@ from velocity._core.errors import (
     SchemaError,
     UniqueError,
 )
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import Transaction
@@ -347,14 +347,16 @@ def _levels(given: Mapping[str, Consistency | str] | None) -> dict[str, Consiste
     levels = {}
     for name, level in (given or {}).items():
         if name not in LAYOUTS:
-            hint = did_you_mean(name, LAYOUTS)
-            raise ConfigError(f"consistency: unknown ColonyOS collection {name!r:.80}{hint}")
+            found = similar(name, LAYOUTS)
+            raise ConfigError(
+                f"consistency: unknown ColonyOS collection {name!r:.80}", suggestions=found
+            )
         try:
             levels[name] = Consistency(level)
         except ValueError:
             allowed = [each.value for each in Consistency]
             raise ConfigError(
-                f"consistency of {name!r} must be one of {', '.join(allowed)}, "
-                f"got {level!r:.80}{did_you_mean(level, allowed)}"
+                f"consistency of {name!r} must be one of {', '.join(allowed)}, got {level!r:.80}",
+                suggestions=similar(level, allowed),
             ) from None
     return levels

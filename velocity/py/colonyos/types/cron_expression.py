@@ -17,7 +17,7 @@ from functools import lru_cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from velocity._core.errors import QueryError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import unknown_name_error
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.serialization.json_time import utc
 
@@ -166,8 +166,8 @@ def _parse(expression: str) -> Expression | Every:
     if text.startswith("@"):
         if text not in _DESCRIPTORS:
             known = [*_DESCRIPTORS, "@every 1h30m"]
-            hint = did_you_mean(text, known) or f". Use one of {', '.join(known)}"
-            raise QueryError(f"cron expression: unknown descriptor {text!r:.80}{hint}")
+            problem = f"cron expression: unknown descriptor {text!r:.80}"
+            raise unknown_name_error(QueryError, problem, text, known)
         text = _DESCRIPTORS[text]
     texts = text.split()
     if len(texts) != len(_FIELDS):

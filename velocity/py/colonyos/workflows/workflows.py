@@ -11,7 +11,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError, SchemaError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
@@ -303,8 +303,10 @@ def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None
         for dependency in dict.fromkeys(process.spec.conditions.dependencies or ()):
             parent = made.get(dependency)
             if parent is None:
-                hint = did_you_mean(dependency, (each for each in made if each != name))
-                raise SchemaError(f"node {name!r} depends on unknown node {dependency!r}{hint}")
+                found = similar(dependency, (each for each in made if each != name))
+                raise SchemaError(
+                    f"node {name!r} depends on unknown node {dependency!r}", suggestions=found
+                )
             process.parents.append(parent.processid)
             parent.children.append(process.processid)
         process.waitforparents = bool(process.parents)

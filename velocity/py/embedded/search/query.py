@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 
 FUZZY_MAX = 2  # edit distance; a greater one matches almost everything
 SLOP_MAX = 100
@@ -197,7 +197,8 @@ def chosen_fields(fields: Any, known: list[str]) -> dict[str, float]:
         if name not in known:
             raise QueryError(
                 f"field {name!r:.80} is not declared with fulltext=True: expected one of "
-                f"{', '.join(map(repr, known))}{did_you_mean(name, known)}"
+                f"{', '.join(map(repr, known))}",
+                suggestions=similar(name, known),
             )
     if not chosen:
         raise QueryError("fields must contain at least one field")

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from typing import Any
 
+from velocity._core.errors import QueryError
 from velocity._core.limits import check, held
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import (
@@ -70,10 +71,8 @@ def _densify(context: Context, spec: Any) -> Stage:
         if bounds[0] > bounds[1]:
             inner.fail(f"bounds must be in ascending order, got {bounds!r:.80}")
     elif bounds not in ("full", "partition"):
-        inner.fail(
-            f"bounds must be 'full', 'partition' or a list of two values, got {bounds!r:.80}"
-            + did_you_mean(bounds, ("full", "partition"))
-        )
+        problem = f"bounds must be 'full', 'partition' or a list of two values, got {bounds!r:.80}"
+        inner.fail(QueryError(problem, suggestions=similar(bounds, ("full", "partition"))))
     return _Densify(inner, path, by, steps, bounds)
 
 

@@ -37,7 +37,7 @@ def changed_list(context: Context, spec: Any) -> Callable[[Any], Any] | None:
     try:
         matches = Filter({"item": spec}).matches
     except QueryError as error:
-        context.fail(str(error))
+        context.fail(error)
 
     def first(value: Any) -> Any:
         items = value if isinstance(value, list) else []

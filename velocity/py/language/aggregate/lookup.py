@@ -214,7 +214,7 @@ class GraphLookup:
         try:
             self._matches = Filter(restriction).matches
         except QueryError as error:
-            inner.fail(str(error))
+            inner.fail(error)
         assert context.database is not None  # this stage is not allowed in updates
         self._database = context.database
         self._name = other_collection(context, fields["from"], "from")

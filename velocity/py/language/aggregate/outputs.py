@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import ConflictError
+from velocity._core.errors import ConflictError, QueryError
 from velocity._core.limits import check, checked, held, unlimited
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.lookup import other_collection
 from velocity.py.language.aggregate.registry import (
     Context,
@@ -122,10 +122,8 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
         "fail": lambda old, _new: inner.fail(f"document {old['_id']!r} already exists"),
     }
     if spec not in tuple(actions):
-        inner.fail(
-            f"expected a pipeline or one of {', '.join(actions)}, got "
-            f"{spec!r:.80}{did_you_mean(spec, actions)}"
-        )
+        problem = f"expected a pipeline or one of {', '.join(actions)}, got {spec!r:.80}"
+        inner.fail(QueryError(problem, suggestions=similar(spec, actions)))
     return actions[spec]
 
 

@@ -84,7 +84,7 @@ class Context(NamedTuple):
     def at(self, name: str) -> Context:
         return self._replace(compiler=self.compiler.at(name))
 
-    def fail(self, reason: str) -> NoReturn:
+    def fail(self, reason: str | Exception) -> NoReturn:
         fail(self.location, reason)
 
     def expression(self, spec: Any) -> Expression:

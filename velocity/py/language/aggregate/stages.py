@@ -32,7 +32,7 @@ class Match:
             bound = self.spec if self.self_contained else _with_variables(context, self.spec)
             self._matches = Filter(bound).matches
         except QueryError as error:
-            context.fail(str(error))
+            context.fail(error)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         return filter(self._matches, documents)

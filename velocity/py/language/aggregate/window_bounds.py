@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
-from velocity._core.suggestions import did_you_mean
+from velocity._core.errors import QueryError
+from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import kind_of
@@ -62,10 +63,8 @@ def _checked(context: Context, bound: Any, integer: bool) -> Any:
     number = as_integer(bound)
     if not (is_integer(number) if integer else is_number(number)):
         what = "an integer" if integer else "a number"
-        context.fail(
-            f"a bound must be {what}, 'current' or 'unbounded', got "
-            f"{bound!r:.80}{did_you_mean(bound, _KEYWORDS)}"
-        )
+        problem = f"a bound must be {what}, 'current' or 'unbounded', got {bound!r:.80}"
+        context.fail(QueryError(problem, suggestions=similar(bound, _KEYWORDS)))
     return number
 
 
@@ -106,8 +105,7 @@ def checked_output(context: Context, spec: Any) -> Mapping[str, Any]:
     """Validate one field of `output`: one operator and an optional window."""
     if not isinstance(spec, Mapping) or len([name for name in spec if name != "window"]) != 1:
         names = spec if isinstance(spec, Mapping) else ()
-        hint = max((did_you_mean(name, ["window"]) for name in names), default="")
-        context.fail(
-            f"expected a dict with one operator and an optional window, got {spec!r:.80}{hint}"
-        )
+        found = max((similar(name, ["window"]) for name in names), default=())
+        problem = f"expected a dict with one operator and an optional window, got {spec!r:.80}"
+        context.fail(QueryError(problem, suggestions=found))
     return spec

@@ -10,7 +10,8 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity._core.suggestions import suggest_or_list
+from velocity._core.errors import QueryError
+from velocity._core.suggestions import unknown_name_error
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
@@ -252,5 +253,7 @@ def compile_accumulator(compiler: Compiler, spec: Any) -> Accumulated:
         )
     [(name, argument)] = spec.items()
     if name not in ACCUMULATORS:
-        compiler.fail(f"{name}: unknown accumulator{suggest_or_list(name, ACCUMULATORS)}")
+        compiler.fail(
+            unknown_name_error(QueryError, f"{name}: unknown accumulator", name, ACCUMULATORS)
+        )
     return ACCUMULATORS[name].compile(compiler.at(name), argument)

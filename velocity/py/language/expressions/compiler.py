@@ -53,7 +53,7 @@ class Compiler:
         """Return a compiler with additional variables in scope."""
         return Compiler(self.location, self.variables.union(names), self.now)
 
-    def fail(self, reason: str) -> NoReturn:
+    def fail(self, reason: str | Exception) -> NoReturn:
         fail(self.location, reason)
 
     def expression(self, spec: Any) -> Expression:
@@ -78,7 +78,7 @@ class Compiler:
             try:
                 order_key(value)
             except SchemaError as error:
-                self.fail(str(error))
+                self.fail(error)
         own = copied(value)
         return lambda _document, _scope: own
 

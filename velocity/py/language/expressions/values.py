@@ -28,9 +28,9 @@ class _Missing:
 MISSING: Any = _Missing()
 
 
-def fail(location: str, reason: str) -> NoReturn:
+def fail(location: str, reason: str | Exception) -> NoReturn:
     """Raise QueryError, prefixed with the location in the pipeline."""
-    raise QueryError(f"{location}: {reason}" if location else reason)
+    raise QueryError.from_error(reason, location and f"{location}: ")
 
 
 def kind_of(value: Any) -> str:

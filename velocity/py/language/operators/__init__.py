@@ -106,7 +106,7 @@ class Update:
             try:
                 known.apply(result, parts, argument)
             except QueryError as error:
-                raise QueryError(f"{operator} {path!r}: {error}") from None
+                raise QueryError.from_error(error, f"{operator} {path!r}: ") from None
         return result
 
     def _resolve_positions(self, fields: Fields) -> list[_Change]:
@@ -117,7 +117,7 @@ class Update:
                 for parts in expanded(fields, change.parts, self._named, self._matched):
                     resolved.append(change._replace(path=".".join(parts), parts=parts))
             except QueryError as error:
-                raise QueryError(f"{change.operator} {change.path!r}: {error}") from None
+                raise QueryError.from_error(error, f"{change.operator} {change.path!r}: ") from None
         check_conflicts([(change.operator, change.path) for change in resolved])
         return resolved
 
@@ -129,7 +129,7 @@ def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
             f"an update cannot mix operators and plain fields, got the field {operator!r}"
         )
     if operator not in _OPERATORS:
-        raise QueryError(unknown_name("update operator", operator, _OPERATORS, len(_OPERATORS)))
+        raise unknown_name("update operator", operator, _OPERATORS, len(_OPERATORS))
     if not isinstance(paths, Mapping):
         raise QueryError(f"{operator} requires a dict of paths and values, got {kind_of(paths)}")
     for path in paths:
@@ -143,7 +143,7 @@ def _read(operator: str, path: str, argument: Any) -> _Change:
         try:
             argument = read(argument)
         except QueryError as error:
-            raise QueryError(f"{operator} {path!r}: {error}") from None
+            raise QueryError.from_error(error, f"{operator} {path!r}: ") from None
     return _Change(operator, path, path.split("."), argument)
 
 

@@ -45,7 +45,7 @@ def _each(argument: Any, modifiers: tuple[str, ...]) -> list[Any]:
         return [argument]
     for name in argument:
         if name not in modifiers:
-            raise QueryError(unknown_name("modifier", name, modifiers))
+            raise unknown_name("modifier", name, modifiers)
     if "$each" not in argument:
         raise QueryError(f"{next(iter(argument))} requires $each")
     items = argument["$each"]

@@ -11,7 +11,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 from velocity.py.language.operators.matched import Matched
 from velocity.py.language.operators.paths import ABSENT, POSITIONAL, Fields, child, kind_of
 
@@ -42,7 +42,7 @@ def read_array_filters(array_filters: Any) -> dict[str, Filter]:
                 raise QueryError(f"duplicate filter for the identifier {name!r}")
             known[name] = Filter(spec)
         except QueryError as error:
-            raise QueryError(f"array_filters[{at}]: {error}") from None
+            raise QueryError.from_error(error, f"array_filters[{at}]: ") from None
     return known
 
 
@@ -74,7 +74,9 @@ def check_names(paths: Sequence[list[str]], known: Mapping[str, Filter]) -> None
     """Reject names without a filter, and filters that no path uses."""
     used = {name for parts in paths for part in parts if (name := name_in(part)) is not None}
     for name in used - known.keys():
-        raise QueryError(f"array_filters has no filter for $[{name}]{did_you_mean(name, known)}")
+        raise QueryError(
+            f"array_filters has no filter for $[{name}]", suggestions=similar(name, known)
+        )
     for name in known.keys() - used:
         raise QueryError(f"array_filters has a filter for $[{name}], which the update does not use")
 

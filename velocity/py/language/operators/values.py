@@ -83,7 +83,7 @@ def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
         raise QueryError(f"expected a dict with 'and', 'or' or 'xor', got {argument!r:.80}")
     for name, bits in argument.items():
         if name not in _BITS:
-            raise QueryError(unknown_name("bitwise operation", name, _BITS))
+            raise unknown_name("bitwise operation", name, _BITS)
         if not is_integer(bits):
             raise QueryError(f"{name!r} requires an integer, got {kind_of(bits)}")
     return [(_BITS[name], bits) for name, bits in argument.items()]

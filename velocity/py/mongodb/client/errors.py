@@ -61,15 +61,15 @@ _NO_RESPONSE = re.compile("^operation cancelled|connection pool paused|Timed out
 
 
 class RejectedError(StorageError):
-    """The server rejected a command, which changed nothing."""
+    """The server rejected a command, which changed nothing. `code` is MongoDB's number."""
 
-    code: int | None = None
+    code: Any = None
 
 
 class AbortedError(UnavailableError):
     """A MongoDB transaction was aborted, and may succeed if it is repeated."""
 
-    code: int | None = None
+    server_code: int | None = None
 
 
 class UnauthorizedError(PermissionDeniedError):
@@ -88,9 +88,7 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
         cause = "is unavailable" if is_unavailable(error) else "aborted the transaction"
         if code == WRITE_CONFLICT:
             text = f"another transaction is writing one of its documents. {LOCKED}"
-        aborted = AbortedError(f"MongoDB {cause}: {text}", "not-applied")
-        aborted.code = code
-        return aborted
+        return AbortedError(f"MongoDB {cause}: {text}", "not-applied", server_code=code)
     if isinstance(error, errors.ConfigurationError) and not attempts:
         return ConfigError(f"cannot use this MongoDB deployment: {text}")
     # After a lost reply, only these codes prove that the earlier attempt had no effect.
@@ -123,9 +121,7 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
             "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
             "transactionTooLargeForCacheThreshold). Write fewer documents at once"
         )
-    rejected = RejectedError(f"MongoDB rejected the call (error {code}): {text}")
-    rejected.code = code
-    return rejected
+    return RejectedError(f"MongoDB rejected the call (error {code}): {text}", code=code)
 
 
 def _is_aborted(error: errors.PyMongoError, code: int | None, attempts: int) -> bool:

@@ -58,7 +58,7 @@ def run(
                 if error.outcome != "not-applied":
                     raise
                 now, is_aborted = time.monotonic(), isinstance(error, AbortedError)
-                code = getattr(error, "code", None)
+                code = getattr(error, "server_code", None)
                 expiries += code in _GONE and now - began >= LIFETIME_MIN
                 conflict = error if code == WRITE_CONFLICT else conflict
                 if not is_aborted or expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import unquote_plus
 
 from velocity._core.errors import ConfigError
-from velocity._core.suggestions import did_you_mean
+from velocity._core.suggestions import similar
 
 _PROPERTIES = "authMechanismProperties"
 _KEY_PASSWORD = "tlsCertificateKeyFilePassword"
@@ -113,8 +113,9 @@ def _options(query: str) -> dict[str, str]:
         if name is None:
             may_be_secret = _KEY_PASSWORD in options or _PROPERTIES in options
             shown = "" if may_be_secret or not (values and given.isalnum()) else f" {given!r:.60}"
-            hint = did_you_mean(given, _NAMES.values()) or (f". {_ESCAPE}" if may_be_secret else "")
-            raise _invalid(f"unknown option{shown}{hint}")
+            near = similar(given, _NAMES.values())
+            remedy = _ESCAPE if may_be_secret and not near else None
+            raise _invalid(f"unknown option{shown}").amend(suggestions=near, remedy=remedy)
         if len(values) != 1:
             raise _invalid(f"{name} must have one value, as in {name}=VALUE. Write = in it as %3D")
         value = values[0] if name == _PROPERTIES else unquote_plus(values[0])

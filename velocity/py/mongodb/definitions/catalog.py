@@ -18,7 +18,6 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.errors import (
     CorruptionError,
-    NotFoundError,
     PermissionDeniedError,
     UnavailableError,
     collection_dropped_error,
@@ -40,10 +39,6 @@ CACHE_MAX = 1.0  # a definition of this age is read again, so a rename waits
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
 PATIENCE = 10.0  # after this time, other clients finish a change of a definition
 POLL = 0.02
-
-
-def dropped(name: str) -> NotFoundError:
-    return collection_dropped_error(name)
 
 
 class Catalog:
@@ -72,7 +67,7 @@ class Catalog:
         for definition in self._read({"_id": number, "name": {"$exists": True}}):
             return definition
         self._read_at[number] = 0.0
-        raise dropped(self._cache[number].name)
+        raise collection_dropped_error(self._cache[number].name)
 
     def cached(self, number: int) -> Definition:
         """Like `current`, but the result may be outdated, in which case writes are rejected."""

@@ -9,10 +9,14 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import NamedTuple
 
 from velocity._core.engine import make_documents
-from velocity._core.errors import CorruptionError, HistoryLostError, VelocityError
+from velocity._core.errors import (
+    CorruptionError,
+    HistoryLostError,
+    VelocityError,
+    collection_dropped_error,
+)
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
-from velocity.py.mongodb.definitions.catalog import dropped
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.streams.clock import latest_tick
 from velocity.py.mongodb.streams.sequences import (
@@ -148,7 +152,7 @@ def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityEr
     """Translate an event. Return None if it changed no document, as the lock of a transaction."""
     operation = event["operationType"]
     if operation not in ("insert", "update", "replace", "delete"):
-        return dropped(name)
+        return collection_dropped_error(name)
     old, new = event.get("fullDocumentBeforeChange"), event.get("fullDocument")
     if (old is None and operation in ("update", "delete")) or (not new and operation != "delete"):
         return HistoryLostError(

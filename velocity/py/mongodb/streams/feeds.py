@@ -13,9 +13,8 @@ from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from velocity._core.engine import detect_fork
-from velocity._core.errors import HistoryLostError, UnavailableError
+from velocity._core.errors import HistoryLostError, UnavailableError, collection_dropped_error
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.definitions.catalog import dropped
 from velocity.py.mongodb.streams import clock
 from velocity.py.mongodb.streams.changes import WAIT, Change, Stream
 from velocity.py.mongodb.streams.sequences import TICKS_PER_SECOND, Place, before
@@ -169,7 +168,7 @@ class Feed:
         with self._feeds.lock:
             for member in renamed:
                 self._feeds.unsubscribe(member)
-                member.error = dropped(member.name)
+                member.error = collection_dropped_error(member.name)
                 member.wake()
             self._advance(change, stream.tick)
             self._publish(change, [each for each in served if each not in renamed])

@@ -1,0 +1,96 @@
+"""The attributes of errors: in copies, on the wire, from older servers and in the manual."""
+
+from __future__ import annotations
+
+import copy
+import errno
+import pickle
+import re
+from pathlib import Path
+
+import pytest
+
+import velocity
+from velocity._core import errors
+from velocity.py.cli.program import REMEDIES
+from velocity.py.wire import legacy
+from velocity.py.wire.errors import OUTCOME_TEXT, error_data, error_of
+from velocity.py.wire.handshake import STOP_NOTICE, shutting_down
+from velocity.py.wire.values import decoded, encoded
+
+ROOT = Path(__file__).parents[2]
+CLASSES = [each for name, each in vars(errors).items() if name.endswith("Error")]
+COPIES = (
+    copy.copy,
+    copy.deepcopy,
+    lambda error: pickle.loads(pickle.dumps(error)),
+    lambda error: error_of(decoded(encoded(error_data(error)))),
+)
+
+
+def source_lines():
+    for path in (ROOT / "velocity").rglob("*.p[xy]*"):
+        if path.suffix in (".py", ".pyx", ".pxi"):
+            yield from ((path, line) for line in path.read_text().splitlines())
+
+
+def test_the_manual_lists_exactly_the_codes_in_use():
+    page = (ROOT / "docs/reference/errors.md").read_text()
+    rows = re.findall(r"^\| `([a-z_]+)` \| `(\w+Error)` \|", page, re.MULTILINE)
+    assignment = re.compile(r'\bcode(?:=| [=!]?= |: str = )"([a-z_]+)"(?: if .* else "([a-z_]+)")?')
+    found = (assignment.search(line) for _, line in source_lines() if "code" in line)
+    used = {code for each in found if each for code in each.groups() if code}
+    assert sorted(code for code, _ in rows) == sorted(used)
+    assert {*REMEDIES, *legacy._CODES} <= used
+    defaults = {name: code for code, name in reversed(rows)}
+    assert defaults == {each.__name__: each.code for each in CLASSES}
+
+
+@pytest.mark.parametrize("kind", CLASSES)
+def test_a_copy_has_the_same_attributes(kind):
+    error = kind("no x", code="c", remedy="Add it", suggestions=("y",), position=0)
+    assert error.args == ("operation 0: no x. Did you mean 'y'? Otherwise, add it",)
+    for make in COPIES:
+        made = make(make(error))
+        assert (type(made), str(made), vars(made)) == (kind, str(error), vars(error))
+        assert str(made.amend(position=None, suggestions=())) == "no x. Add it"
+        plain = make(kind("no x"))
+        assert (plain.code, plain.remedy, plain.suggestions) == (kind.code, None, ())
+
+
+def test_a_storage_error_keeps_its_errno():
+    error = velocity.StorageError(errno.ENOSPC, "full").amend(remedy="Free space")
+    for made in (error, *(make(error) for make in COPIES)):
+        assert (made.errno, made.strerror) == (errno.ENOSPC, "full. Free space")
+
+
+def test_an_unknown_attribute_is_rejected():
+    with pytest.raises(TypeError, match="remdy"):
+        velocity.QueryError("x", remdy="y")
+
+
+def test_a_cancelled_call_is_answered_with_the_stop_notice():
+    assert encoded(error_data(shutting_down())) == STOP_NOTICE
+    assert error_of(decoded(STOP_NOTICE)).code == "shutting_down"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("this server knows no call 'load': it may be older", {"code": "unsupported_method"}),
+        ("the server does not support the method 'load'. Upgrade", {"code": "unsupported_method"}),
+        ("this database is not part of a cluster. To run it", {"code": "not_a_cluster"}),
+        ("operation 3: collection 'a' has no document 'b'", {"position": 3}),
+        ("no leader. The request had no effect", {"effect": OUTCOME_TEXT["not-applied"]}),
+        ("collection 'a' does not exist. Create it with f()", {"remedy": "Create it with f()"}),
+        (
+            "collection 'a b' does not exist. Did you mean 'ab'? Otherwise, create it with f()",
+            {"code": "collection_not_found", "suggestions": ("ab",)},
+        ),
+        ("any\nother", {"code": "error", "remedy": None, "suggestions": (), "position": None}),
+    ],
+)
+def test_the_error_of_an_older_server(text, expected):
+    error = error_of({"type": "VelocityError", "args": [text], "attributes": {}})
+    assert {name: getattr(error, name) for name in expected} == expected
+    assert str(error) == text == str(error.amend())
