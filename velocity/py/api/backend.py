@@ -10,7 +10,7 @@ import os
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
 from velocity._core.errors import ConfigError
@@ -29,7 +29,18 @@ if TYPE_CHECKING:
     from velocity.py.records.results import Health, Stats
     from velocity.py.schema.definition import Schema
 
-Op = tuple[str, "Collection", str | None, Fields | None, TimeToLive | None, int | None]
+OpKind = Literal[
+    "put", "insert", "replace", "delete", "update", "rewrite", "edit", "restore", "merge",
+    "replace_if_present", "delete_if_present", "update_if_present", "rewrite_if_present",
+    "edit_if_present", "check", "unchanged", "unwritten",
+]  # fmt: skip
+SEARCH_CONDITIONS: tuple[OpKind, ...] = ("unchanged", "unwritten")  # on the change count
+CONDITIONS: tuple[OpKind, ...] = ("check", *SEARCH_CONDITIONS)  # these write nothing
+IF_PRESENT: dict[OpKind, OpKind] = {
+    kind.removesuffix("_if_present"): kind for kind in get_args(OpKind) if "_if_present" in kind
+}
+
+Op = tuple[OpKind, "Collection", str | None, Fields | None, TimeToLive | None, int | None]
 """One condition or write of `Backend.apply`: `(kind, collection, id, fields, ttl, expected)`.
 
 `expected` is the commit timestamp that the document must have before the batch, 0 if it must not
@@ -43,6 +54,7 @@ exist, or None for no condition. The kinds are:
 - `"check"`: test `expected` and write nothing.
 - `"unchanged"`: the id is None, and `expected` is the `change_count` that the collection must have.
 - `"unwritten"`: like `"unchanged"`, but expiry and eviction do not count as changes.
+- `"edit"`, `"restore"` and `"merge"`: internal to the embedded engine.
 """
 
 

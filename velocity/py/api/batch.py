@@ -22,7 +22,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import Default, plain
 from velocity._core.limits import checked as interruptible
 from velocity._core.suggestions import similar
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.batch_transaction import BatchTransaction
 from velocity.py.api.filtered_writes import EDIT_FAILURES
 from velocity.py.language.id_field import ID
@@ -35,7 +35,8 @@ from velocity.py.values.ids import new_id
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
 
-WRITES = ("insert", "put", "update", "replace", "delete")
+WRITES: tuple[OpKind, ...] = ("insert", "put", "update", "replace", "delete")
+_OP_KINDS: dict[str, OpKind] = {kind: kind for kind in WRITES}
 
 
 def checked(
@@ -120,7 +121,7 @@ def _without_reading(db: VelocityDB, op: BatchOperation) -> Op:
     """Convert an operation to one that the core applies. Raises EditDeclinedError."""
     collection = db._handle(op.collection)
     if not op.reads:
-        return op.kind, collection, op.id, op.fields, op.ttl, None
+        return _OP_KINDS[op.kind], collection, op.id, op.fields, op.ttl, None
     is_by_id = op.filter is None and op.array_filters is None
     if not is_by_id or (program := collection._edit_program(op.fields)) is None:
         raise EditDeclinedError
@@ -134,7 +135,7 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
     def ops() -> Iterator[Op]:
         nonlocal position
         for op in interruptible(batch):
-            yield op.kind, db._handle(op.collection), op.id, op.fields, op.ttl, None
+            yield _OP_KINDS[op.kind], db._handle(op.collection), op.id, op.fields, op.ttl, None
             position += 1
 
     try:

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
+from velocity.py.api.backend import IF_PRESENT
 from velocity.py.api.collection import Collection
 from velocity.py.api.transaction import Transaction
 
@@ -56,7 +57,7 @@ class BatchTransaction(Transaction):
         for at, position in self._origins.items():
             kind, handle, id, fields, ttl, _ = self._ops[at]
             if stamp := self._matched.get((handle.name, id or "")):
-                self._ops[at] = f"{kind}_if_present", handle, id, fields, ttl, stamp
+                self._ops[at] = IF_PRESENT[kind], handle, id, fields, ttl, stamp
                 optional[at] = position
         for key in self._matched:
             del self._read[key]  # its writes check the timestamp

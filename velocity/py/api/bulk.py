@@ -13,7 +13,7 @@ from velocity._core.engine import as_pair
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.outcomes import finishing
 from velocity.py.values.ids import new_id
 
@@ -42,7 +42,7 @@ def apply_to(collection: Collection, ops: Iterable[Op]) -> list[int]:
 
 
 def write_all(
-    collection: Collection, kind: str, pairs: Iterable[Any], ttl: TimeToLive | None
+    collection: Collection, kind: OpKind, pairs: Iterable[Any], ttl: TimeToLive | None
 ) -> int:
     """Implement insert_many and put_many. An error about an item includes its position."""
     items = each(pairs, kind, "pairs")

@@ -38,7 +38,7 @@ from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api import filtered_writes
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.bulk import (
     apply_to,
     delete_all,
@@ -484,7 +484,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             timeout: The time limit of this call, in seconds. None means no limit.
         """
         self._check_level(consistency, True)
-        deletes = [("delete", self, id, None, None, None) for id in id_list(ids, "delete")]
+        ids = id_list(ids, "delete")
+        deletes: list[Op] = [("delete", self, id, None, None, None) for id in ids]
         return sum(apply_to(self, checked(deletes)))
 
     @intercepted
@@ -1280,7 +1281,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         return document_not_found(self.name, id)
 
     def _write_one(
-        self, kind: str, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
+        self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
     ) -> int:
         self._check_level(consistency, True)
         return self._backend.apply([(kind, self, id, fields, ttl, None)])[0]

@@ -23,7 +23,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import check, checked
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import IF_PRESENT, Op, OpKind
 from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
 from velocity.py.language.updates import Change, read_update
@@ -39,7 +39,7 @@ STRICT_MAX = 10  # attempts at an upsert that allows no other write between sear
 EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
 
 Filter = Mapping[str, Any]
-Write = tuple[str, Any]  # the kind of an operation, and its fields
+Write = tuple[OpKind, Any]  # the kind of an operation, and its fields
 
 
 class CompiledUpdate:
@@ -71,7 +71,7 @@ class CompiledUpdate:
         update, _, array_filters = self.given
         return self._collection._edit_program(update) if array_filters is None else None
 
-    def write_of(self, document: Document) -> tuple[str, Mapping[str, Any]]:
+    def write_of(self, document: Document) -> Write:
         """An "update" with the fields to merge, or a "rewrite" with all new fields."""
         update, _, array_filters = self.given
         merged = simple_update_fields(document, update) if array_filters is None else None
@@ -110,11 +110,11 @@ class FilteredWrite:
         matches, the first attempts fail instead, so that those matches replace them.
         """
         truncated = 0 < len(found) == self.limit
-        suffix = "" if truncated and self._attempts < EXACT_MAX else "_if_present"
+        exact = truncated and self._attempts < EXACT_MAX
         self._attempts += 1
         try:
             # A generator, so that other threads can run between two documents.
-            results = apply(self._operation(each, suffix) for each in checked(found))
+            results = apply(self._operation(each, exact) for each in checked(found))
         except ConflictError:
             return None
         count = len(results) - results.count(0)
@@ -127,9 +127,10 @@ class FilteredWrite:
             "fewer documents at a time"
         )
 
-    def _operation(self, document: Document, suffix: str) -> Op:
+    def _operation(self, document: Document, exact: bool) -> Op:
         kind, fields = self._write(document)
-        return kind + suffix, self._collection, document.id, fields, None, document._stamp
+        kind = kind if exact else IF_PRESENT[kind]
+        return kind, self._collection, document.id, fields, None, document._stamp
 
 
 def apply_operators(
@@ -173,7 +174,7 @@ def claim(
             return None
         if new is None:
             new = new_document(filter, change)
-        insert = "insert", collection, new.id, new.fields, ttl, None
+        insert: Op = "insert", collection, new.id, new.fields, ttl, None
         if _insert_unless_found(collection, filter, insert, attempts < STRICT_MAX):
             return as_written(insert, 1) if return_new else None
         attempts += 1
@@ -202,7 +203,7 @@ def update_where(
 
     while not (count := collection._timed("update", write, filter)) and upsert and limit != 0:
         new = new_document(filter, update.change())
-        insert = "insert", collection, new.id, new.fields, None, None
+        insert: Op = "insert", collection, new.id, new.fields, None, None
         if _insert_unless_found(collection, filter, insert, False):
             return 1
     return count
@@ -259,7 +260,7 @@ def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, str
     lock = collection._upsert_lock()
     with lock or nullcontext():
         observed, expected = collection._observed()
-        unchanged = "unchanged", collection, None, None, None, expected
+        unchanged: Op = "unchanged", collection, None, None, None, expected
         if observed.find_one(filter) is not None:
             return False
         try:

@@ -9,6 +9,7 @@ from velocity._core.arguments import as_object
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
+from velocity.py.api.backend import OpKind
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.values.equality import copied, fields_match, is_object
 from velocity.py.values.ordering import is_integer
@@ -55,7 +56,7 @@ class Swap:
             return False
         return fields_match(document, self.expected or {})
 
-    def write(self, document: Document | None) -> tuple[str, dict[str, Any]]:
+    def write(self, document: Document | None) -> tuple[OpKind, dict[str, Any]]:
         """Return the kind of the write and the complete new fields."""
         if document is None or self._replace:
             return "put" if document is None else "replace", dict(self.value)

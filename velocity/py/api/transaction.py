@@ -39,7 +39,7 @@ from velocity._core.errors import (
 from velocity._core.filter import Filter
 from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import within
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
@@ -90,7 +90,7 @@ class Transaction:
         (70, 30)
     """
 
-    _search_check = "unchanged"  # the condition on a collection that was searched
+    _search_check: OpKind = "unchanged"  # the condition on a collection that was searched
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
     _completed: Mapping[Job, Any] = {}  # the jobs that the commit completes, and their results
@@ -621,7 +621,7 @@ class Transaction:
         return id in written and written[id] is None
 
     def _write(
-        self, kind: str, collection: str, id: str, fields: Fields | None, ttl: TimeToLive | None
+        self, kind: OpKind, collection: str, id: str, fields: Fields | None, ttl: TimeToLive | None
     ) -> int:
         """Buffer a write and return the version that the document will have."""
         version = _version(self._document(collection, id)) + 1

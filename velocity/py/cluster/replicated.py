@@ -24,7 +24,6 @@ from velocity.py.client.limits import with_lists
 from velocity.py.cluster.node.admission import admit, headroom
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.replica import Failure
-from velocity.py.cluster.writes.proposer import named
 from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import EmbeddedCollection, direct
@@ -277,7 +276,7 @@ class ReplicatedBackend(RpcBackend):
             if collection is not None and method.by_id == "one" and args:
                 key = self.node.replica.quorum_read_key(collection.name, args[0])
             self.node.before_read(self._config.timeout, key)
-        target = None if collection is None else named(collection)
+        target = None if collection is None else (collection.name, collection._number)
         call = WireCall(method, target, list(args), dict(kwargs))
         found = self.node.replica.reading(lambda db: execute(db, call, session or Session()))
         return Stale(lag, found) if lag and session else stale(lag, found)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from itertools import groupby
 
 from velocity._core.errors import ConsistencyError
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import CONDITIONS, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.transaction import Transaction
 from velocity.py.rpc.backend import RpcCollection
@@ -27,7 +27,7 @@ class SpanningTransaction(Transaction):
         logged = [op for op in ops if isinstance(op[1], RpcCollection)]
         others = [op for op in ops if not isinstance(op[1], RpcCollection)]
         for kind, collection, *_ in others:
-            if kind in ("check", "unchanged", "unwritten"):
+            if kind in CONDITIONS:
                 raise ConsistencyError(
                     f"cannot read eventual collection {collection.name!r} in a transaction, only "
                     "write to it. Use a quorum or strong collection"

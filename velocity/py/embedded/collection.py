@@ -26,6 +26,7 @@ from velocity.py.values.ids import new_id
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
     from velocity.py.api.watch import MakeEvent
+    from velocity.py.embedded.backend import EmbeddedBackend
     from velocity.py.records.search_hit import SearchHit
 
 T = TypeVar("T")
@@ -35,7 +36,7 @@ class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # 
     """A collection of an engine in this process."""
 
     __slots__ = ("_backend",)
-    _backend: Any  # an EmbeddedBackend
+    _backend: EmbeddedBackend
 
     @forwarder
     def add(
@@ -65,8 +66,7 @@ class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # 
         return (DirectJobStore if self._backend.transaction_engine else EngineJobStore)(self)
 
     def _sibling(self, name: str) -> Collection:
-        sibling: Collection = self._backend.sibling(name)
-        return sibling
+        return self._backend.sibling(name)
 
     def _project(self, document: Document, project: Project) -> Document:
         return self._with_fields(document, project(document))

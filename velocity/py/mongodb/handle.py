@@ -10,6 +10,7 @@ from velocity._core.engine import CASResult
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
+from velocity.py.api.backend import OpKind
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import intercepted
 from velocity.py.api.queue.store import JobStore
@@ -78,7 +79,7 @@ class MongoCollection(QueryingCollection):
         return general()
 
     def _write_one(
-        self, kind: str, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
+        self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
     ) -> int:
         self._check_level(consistency, True)
         return self._either(

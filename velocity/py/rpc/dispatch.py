@@ -26,10 +26,10 @@ class WireCall(NamedTuple):
     """A decoded call. collection: its name and number, or None for a call of the database."""
 
     method: Method
-    collection: Any
+    collection: tuple[str, int] | None
     args: list[Any]
     kwargs: dict[str, Any]
-    timeout: Any = None  # of a bounded method; it is not in `kwargs`
+    timeout: float | None = None  # of a bounded method; it is not in `kwargs`
 
 
 Execute = Callable[[VelocityDB, WireCall, Session], Any]
@@ -50,6 +50,10 @@ def parse(message: dict[str, Any]) -> WireCall:
             code="unsupported_method",
             remedy="Upgrade the server if it is older than the client",
         )
+    if isinstance(collection, (list, tuple)) and len(collection) == 2:
+        collection = collection[0], collection[1]
+    elif collection is not None:
+        raise QueryError("malformed request: a collection must be a list of its name and number")
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout)
 

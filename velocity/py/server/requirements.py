@@ -12,6 +12,7 @@ from typing import Any, cast
 
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
+from velocity.py.api.backend import CONDITIONS
 from velocity.py.api.methods import Access, Method, Target, operation_of
 from velocity.py.config.access import Role
 from velocity.py.language.aggregate.registry import Context, Database, compile_stages
@@ -24,7 +25,6 @@ from velocity.py.rpc.dispatch import WireCall
 Requirement = tuple[Role, str | None]  # a role on a collection, or None for the entire database
 
 _ROLE_FOR = {Access.READ: Role.READ_ONLY, Access.WRITE: Role.READ_WRITE, Access.ADMIN: Role.ADMIN}
-_CONDITIONS = ("check", "unchanged", "unwritten")  # the operations of a commit that write nothing
 
 
 def requirements(call: WireCall, default: Default | None) -> Iterable[Requirement]:
@@ -122,7 +122,7 @@ def _cluster(call: WireCall) -> Iterable[Requirement]:
 
 def _commit(call: WireCall) -> Iterator[Requirement]:
     for kind, handle, *_ in _first_argument(call, "ops"):
-        yield Role.READ_ONLY if kind in _CONDITIONS else Role.READ_WRITE, _name_in(handle)
+        yield Role.READ_ONLY if kind in CONDITIONS else Role.READ_WRITE, _name_in(handle)
 
 
 def _operations(call: WireCall) -> Iterator[Requirement]:

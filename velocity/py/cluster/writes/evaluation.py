@@ -14,7 +14,7 @@ from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
 from velocity._core.foreign import plain
 from velocity.py.api import filtered_writes
-from velocity.py.api.backend import Admin, Capabilities, Op
+from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
@@ -35,8 +35,6 @@ from velocity.py.language.id_field import ID
 from velocity.py.rpc.backend import RpcBackend
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
-
-SEARCH_CONDITIONS = ("unchanged", "unwritten")  # kinds of Op that compare a node's own counter
 
 
 class NeedsUpgradeError(Exception):
@@ -106,7 +104,8 @@ class EffectsBackend(RpcBackend):
     ) -> Any:
         """Read from the local replica."""
         self._begin_attempt()
-        call = WireCall(method, None if collection is None else named(collection), [*args], {})
+        target = None if collection is None else (collection.name, collection._number)
+        call = WireCall(method, target, [*args], {})
         try:
             return self.proposer.node.replica.reading(lambda db: execute(db, call, Session()))
         except UnavailableError:

@@ -8,6 +8,7 @@ from contextlib import closing, suppress
 from typing import Any
 
 from velocity._core.errors import ConflictError, ConsistencyError
+from velocity.py.api.backend import SEARCH_CONDITIONS
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
@@ -17,7 +18,6 @@ from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.evaluation import (
-    SEARCH_CONDITIONS,
     EffectsBackend,
     NeedsUpgradeError,
 )
