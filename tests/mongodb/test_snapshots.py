@@ -11,7 +11,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import eventually
 from velocity.py.mongodb.client.commands import Commands
-from velocity.py.mongodb.reads import queries, snapshots
+from velocity.py.mongodb.reads import cursors, queries
 
 COUNT, BATCH = 200, 10
 IDS = [f"{n:03}" for n in range(COUNT)]
@@ -135,10 +135,10 @@ def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkey
     def summarize():
         assert things.aggregate([{"$match": ALL}, stage])[0]["n"] == COUNT
         if len(sent) == 1:
-            raise snapshots._ExpiredError("expired", "not-applied")
+            raise cursors._ExpiredError("expired", "not-applied")
 
     monkeypatch.setattr(Commands, "started", record)
-    snapshots.repeating(summarize)
+    cursors.repeating(summarize)
     assert sent == [("snapshot", None), ("majority", "_id_")]
 
 

@@ -6,12 +6,11 @@ from collections.abc import Iterator
 from typing import IO, Any
 
 from velocity.py.formats.conversion import datetimes_in, number, object_of
-from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.errors import CorruptInputError, InputError, library
 from velocity.py.formats.extended_json import binary, date, timestamp
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.selection import Selection
-from velocity.py.formats.streams import missing_library
 
 _EMPTY = 5  # bytes of an empty document
 _PLAIN = (type(None), bool, int, float, str, bytes)
@@ -29,11 +28,7 @@ class _Fields(dict[str, Any]):
 
 
 def _bson() -> Any:
-    try:
-        import bson
-    except ImportError:
-        raise missing_library("--format bson", "pymongo") from None
-    return bson
+    return library("bson", "--format bson", "pymongo")
 
 
 def documents(file: IO[bytes], notes: Notes) -> Iterator[tuple[int, Any]]:

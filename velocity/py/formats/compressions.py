@@ -12,14 +12,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any
 
-from velocity.py.formats.errors import CorruptInputError
+from velocity.py.formats.errors import CorruptInputError, library
 from velocity.py.formats.streams import (
     CHUNK,
     START,
     buffered,
     chunks_of,
     is_text,
-    missing_library,
 )
 
 _ZSTD_SKIPPABLE = (bytes([first]) + b"*M\x18" for first in range(0x50, 0x60))  # pzstd starts so
@@ -151,11 +150,7 @@ class _ZstdFrame:
 
 def _zstandard() -> Any:
     """Import the zstandard package, which is needed before Python 3.14."""
-    try:
-        import zstandard
-    except ImportError:
-        raise missing_library("zstd compression", "zstandard") from None
-    return zstandard
+    return library("zstandard", "zstd compression")
 
 
 @contextmanager

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from importlib import import_module
+from typing import Any
 
 from velocity._core.suggestions import did_you_mean
+from velocity.py.runtime.extras import missing_extra
 
 
 class InputError(Exception):
@@ -22,3 +25,11 @@ def not_found(kind: str, name: str, available: Sequence[object]) -> InputError:
     suggestion = did_you_mean(name, map(str, available))
     listing = f". Available {kind}s: {', '.join(map(repr, available))}"
     return InputError(f"{kind} {name!r} not found{suggestion or listing}")
+
+
+def library(module: str, feature: str, package: str | None = None) -> Any:
+    """Import an optional library. Raises InputError, which names the package and its extra."""
+    try:
+        return import_module(module)
+    except ImportError:
+        raise InputError(missing_extra(feature, package or module, "files")) from None

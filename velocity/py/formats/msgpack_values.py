@@ -7,22 +7,18 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from velocity.py.formats.conversion import object_of
-from velocity.py.formats.errors import CorruptInputError, InputError, not_found
+from velocity.py.formats.errors import CorruptInputError, InputError, library, not_found
 from velocity.py.formats.limits import ENCODED_MAX, YEARS, too_large_for_one
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.stored_size import LARGE, check_msgpack
-from velocity.py.formats.streams import CHUNK, missing_library
+from velocity.py.formats.streams import CHUNK
 
 _MAPS = (*range(0x80, 0x90), 0xDE, 0xDF)  # first bytes
 _ARRAYS = (*range(0x90, 0xA0), 0xDC, 0xDD)
 
 
 def msgpack() -> Any:
-    try:
-        import msgpack
-    except ImportError:
-        raise missing_library("--format msgpack", "msgpack") from None
-    return msgpack
+    return library("msgpack", "--format msgpack")
 
 
 def is_msgpack(start: bytes) -> bool:

@@ -15,16 +15,10 @@ from contextlib import ExitStack, suppress
 from typing import IO, Any, TextIO
 
 from velocity.py.formats.errors import CorruptInputError, InputError
-from velocity.py.runtime.extras import missing_extra
 
 CHUNK = 1 << 16  # bytes read at a time
 START = 4096  # bytes that identify a format
 CODE_FENCE_MAX = 1 << 26  # bytes of a file that begins with a code fence
-
-
-def missing_library(option: str, package: str, extra: str = "files") -> InputError:
-    """Return the error for an optional library that is not installed."""
-    return InputError(missing_extra(option, package, extra))
 
 
 def is_text(start: bytes) -> bool:

@@ -18,13 +18,13 @@ from datetime import datetime, timedelta
 from typing import IO, Any
 
 from velocity.py.formats.conversion import datetimes_in, is_rounded, object_of, to_field_value
-from velocity.py.formats.errors import CorruptInputError, InputError, not_found
+from velocity.py.formats.errors import CorruptInputError, InputError, library, not_found
 from velocity.py.formats.extended_json import NANOSECONDS
 from velocity.py.formats.json_text import is_out_of_float_range
 from velocity.py.formats.limits import DEPTH_MAX, TABLE_ADVICE, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.selection import Selection
-from velocity.py.formats.streams import Text, missing_library
+from velocity.py.formats.streams import Text
 
 TEXT_MAX = 1 << 26  # characters per file, which is read into memory
 ALIASED_MAX = 10_000_000  # values that the aliases of a YAML document expand to
@@ -48,10 +48,7 @@ def documents(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int
 
     Raises CorruptInputError.
     """
-    try:
-        import ruamel.yaml as yaml
-    except ImportError:
-        raise missing_library("--format yaml", "ruamel.yaml") from None
+    yaml = library("ruamel.yaml", "--format yaml")
     try:
         yield from enumerate(_Builder(yaml, _read_all(text), notes).documents(table), 1)
     except yaml.error.MarkedYAMLError as error:
@@ -337,11 +334,9 @@ def _has_plain_offset(value: datetime) -> bool:
 
 
 def _dumper() -> Any:
-    try:
-        from ruamel.yaml import YAML
-        from ruamel.yaml.representer import SafeRepresenter
-    except ImportError:
-        raise missing_library("--format yaml", "ruamel.yaml") from None
+    library("ruamel.yaml", "--format yaml")
+    from ruamel.yaml import YAML
+    from ruamel.yaml.representer import SafeRepresenter
 
     class Representer(SafeRepresenter):
         """Writes no aliases, because the next item would reuse their names."""

@@ -15,9 +15,9 @@ from velocity.py.language.aggregate.simple_group import SimpleGroup, simple_grou
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import id_range
-from velocity.py.mongodb.reads import groups, slow_queries, snapshots
+from velocity.py.mongodb.reads import cursors, groups
 from velocity.py.mongodb.reads.explain import explain
-from velocity.py.mongodb.reads.queries import Query
+from velocity.py.mongodb.reads.queries import Query, logged_if_slow
 from velocity.py.mongodb.reads.searches import Count, Find, Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.handle import StorageCollection
@@ -47,7 +47,7 @@ class QueryingCollection(StorageCollection):
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         began, query = time.monotonic(), Query(self._source, filter)
-        with slow_queries.logging(query, "count"):
+        with logged_if_slow(query, "count"):
             total = query.count()
         if self._searches is not None:
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
@@ -57,7 +57,7 @@ class QueryingCollection(StorageCollection):
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> list[Document]:
         began, query = time.monotonic(), Query(self._source, filter, order, skip, limit)
-        with slow_queries.logging(query, "find"):
+        with logged_if_slow(query, "find"):
             records = query.find()
         if self._searches is not None:
             seconds = time.monotonic() - began
@@ -74,13 +74,13 @@ class QueryingCollection(StorageCollection):
         names: Set[str] | None = None,
     ) -> Generator[Document, None, None]:
         query = Query(self._source, filter, order, skip, limit)
-        with slow_queries.logging(query, call), closing(query.stream(names)) as records:
+        with logged_if_slow(query, call), closing(query.stream(names)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
                 self._backend._check_name(self)
                 yield from documents
 
     def _repeatable(self, read: Callable[[], T]) -> T:
-        return snapshots.repeating(read)
+        return cursors.repeating(read)
 
     def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
         if input.is_sliced or not stages or not isinstance(stages[0], Group):

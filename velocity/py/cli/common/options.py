@@ -105,8 +105,8 @@ def resolve_place(options: argparse.Namespace) -> None:
     setattr(options, "connect" if is_address(place) else "data_dir", place)
 
 
-def field_names(text: str) -> list[str]:
-    """Parse a list of fields that are separated by commas."""
+def comma_separated(text: str) -> list[str]:
+    """Parse a list of fields or values that are separated by commas."""
     return [name.strip() for name in text.split(",")]
 
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 import unicodedata
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
-
-from velocity.py.cli.common.colour import rich_console
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -17,6 +16,9 @@ CELL_MAX = 60  # in terminal columns
 CELL_MIN = 6  # narrower cells are unreadable
 GAP = "  "
 NUMBER = "cyan"  # a column of cells in this style is aligned to the right
+
+if TYPE_CHECKING:
+    from rich.console import Console
 
 
 class Cell(NamedTuple):
@@ -133,3 +135,18 @@ def _fitted(text: str, width: int, right: bool) -> str:
         text += _or_ascii("…", "~")
     padding = " " * (width - width_of(text))
     return padding + text if right else text + padding
+
+
+def rich_console() -> Console | None:
+    """Return a console for standard output, or None if rich is not installed."""
+    try:
+        from rich.console import Console  # slow to import
+    except ImportError:
+        return None
+    size = shutil.get_terminal_size()
+    return Console(
+        color_system=None if os.environ.get("NO_COLOR") else "auto",
+        width=size.columns,
+        height=size.lines,
+        force_jupyter=False,
+    )

@@ -10,8 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from velocity.py.cli.common.colour import rich_console
-from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table
+from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table, rich_console
 from velocity.py.formats.json_text import dump_json
 
 _NOT_ASCII = re.compile(r"[^\0-~]")

@@ -11,7 +11,7 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    field_names,
+    comma_separated,
 )
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, one_line, print_table
 from velocity.py.cli.common.values import print_json, print_result
@@ -110,7 +110,7 @@ def _texts(index: dict[str, Any]) -> list[str]:
 def run_create(options: argparse.Namespace) -> int:
     is_json = options.fields.lstrip().startswith(("{", "["))
     fields = (
-        load_json(options.fields) if is_json else list(map(_field, field_names(options.fields)))
+        load_json(options.fields) if is_json else list(map(_field, comma_separated(options.fields)))
     )
     if isinstance(fields, dict):
         fields = list(fields.items())

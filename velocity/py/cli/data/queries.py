@@ -12,7 +12,7 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    field_names,
+    comma_separated,
 )
 from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.common.values import print_json, print_result, print_rows
@@ -43,13 +43,13 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--sort",
         metavar="FIELDS",
-        type=field_names,
+        type=comma_separated,
         help="fields to sort by, with - for descending: -age,name",
     )
     parser.add_argument(
         "--fields",
         metavar="FIELDS",
-        type=field_names,
+        type=comma_separated,
         help="fields to print, such as name,address.city (all by default)",
     )
     parser.add_argument(

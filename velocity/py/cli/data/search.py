@@ -12,7 +12,7 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    field_names,
+    comma_separated,
 )
 from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.common.values import print_json, print_rows
@@ -38,7 +38,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--fields",
         metavar="FIELDS",
-        type=field_names,
+        type=comma_separated,
         help="fields to search, with optional weights: title^2,body (all by default)",
     )
     parser.add_argument(

@@ -8,24 +8,32 @@ import os
 import resource
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import (
+    AbstractContextManager,
+    ExitStack,
+    closing,
+    contextmanager,
+    nullcontext,
+    suppress,
+)
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from velocity._core.errors import ConfigError, StorageError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.settings import warn
 from velocity.py.cli.common.values import print_result
-from velocity.py.cli.serving.directory_socket import node_serving_directory, serve_directory
 from velocity.py.cli.serving.options import server_tls
 from velocity.py.cli.serving.signals import Signals, handling_signals
 from velocity.py.config.settings import Config
 from velocity.py.config.tls import reload_certificates
 from velocity.py.formats.errors import InputError
 from velocity.py.server.serve import checked_addresses, serve
-from velocity.py.shared.owner import SOCKET
-from velocity.py.wire.addresses import address_of
+from velocity.py.server.sockets import Listener
+from velocity.py.shared.owner import SOCKET, socket_of
+from velocity.py.wire.addresses import Address, address_of
 
 # Seconds. A signal delivered to another thread is handled only when the main thread wakes up.
 SIGNAL_POLL = 0.2
@@ -181,3 +189,37 @@ def _raise_open_files_limit() -> None:
     if soft != resource.RLIM_INFINITY and soft < wanted:
         with suppress(ValueError, OSError):  # macOS has a further limit for each process
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def serve_directory(options: argparse.Namespace, db: VelocityDB, served: Sequence[Address]) -> None:
+    """Listen on the socket until `db` is closed, unless it is among the `served` addresses."""
+    if db.config.data_dir is None:
+        return
+    address = socket_of(str(db.config.data_dir))
+    paths = {os.path.realpath(each.path) for each in served if each.path is not None}
+    if os.path.realpath(str(address.path)) not in paths:
+        with _optional(options):
+            serve(db, address.text)
+
+
+@contextmanager
+def node_serving_directory(options: argparse.Namespace, db: VelocityDB) -> Iterator[None]:
+    """Listen on the socket during the block, if commands cannot use the node's own address."""
+    backend: Any = db._backend
+    cluster: Any = db.config.cluster
+    with ExitStack() as stack:
+        if cluster.tls is not None or not address_of(cluster.address).is_local:
+            with _optional(options):
+                listener = Listener(socket_of(str(db.config.data_dir)))
+                stack.enter_context(closing(backend.serve_clients(listener)))
+                stack.callback(listener.remove_file)
+        yield
+
+
+@contextmanager
+def _optional(options: argparse.Namespace) -> Iterator[None]:
+    """A server also runs on a file system without sockets."""
+    try:
+        yield
+    except (ConfigError, StorageError) as error:
+        warn(options, f"{error}. Commands that write require --connect")

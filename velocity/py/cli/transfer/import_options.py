@@ -8,7 +8,7 @@ import re
 
 from velocity._core.suggestions import suggest_or_list
 from velocity.py.cli.common.arguments import Parser, one_of
-from velocity.py.cli.common.options import add_unsharded, check_minimum
+from velocity.py.cli.common.options import add_unsharded, check_minimum, comma_separated
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
 from velocity.py.formats.readers import FORMATS
 from velocity.py.formats.tabular.cells import DATE_ORDERS, TYPES
@@ -61,7 +61,13 @@ def _add_conversions(parser: Parser) -> None:
         help=f"set column types: {', '.join(TYPES)}; a type without a name applies to all other "
         "columns (detected by default)",
     )
-    add("--null", type=_words, default=(), metavar="A,B", help="cell values to import as null")
+    add(
+        "--null",
+        type=comma_separated,
+        default=(),
+        metavar="A,B",
+        help="cell values to import as null",
+    )
     add(
         "--decimal",
         metavar="CHAR",
@@ -169,12 +175,8 @@ def _separator(text: str) -> str:
     return character
 
 
-def _words(text: str) -> list[str]:
-    return [word.strip() for word in text.split(",")]
-
-
 def _names(text: str) -> list[str]:
-    names = _words(text)
+    names = comma_separated(text)
     if "" in names or len(set(names)) != len(names):
         raise argparse.ArgumentTypeError(f"must be unique names separated by commas, got {text!r}")
     return names

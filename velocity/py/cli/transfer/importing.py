@@ -28,11 +28,10 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.cli.transfer.fields import Nesting, Retyping
 from velocity.py.cli.transfer.generated_ids import IdGenerator, seed_directory
 from velocity.py.cli.transfer.import_options import add_arguments, read_options
 from velocity.py.cli.transfer.lookalikes import Normalizer, has_lookalikes
-from velocity.py.cli.transfer.nesting import Nesting
-from velocity.py.cli.transfer.retyping import Retyping
 from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_line
 from velocity.py.cli.transfer.storing import EPOCH, FATAL, Store
 from velocity.py.cli.transfer.summary import InputDocument, Position, Summary

@@ -6,8 +6,8 @@ from datetime import datetime
 from itertools import islice
 from typing import IO, Any
 
+from velocity.py.formats.errors import library
 from velocity.py.formats.selection import Selection, Shape, Table
-from velocity.py.formats.streams import missing_library
 from velocity.py.formats.tabular.cells import text_of
 
 BATCH = 100_000  # rows per row group or record batch
@@ -19,17 +19,14 @@ class _NoCommonType(Exception):
 
 
 def write(file: IO[bytes], selection: Selection, format: str) -> None:
-    try:
-        import pyarrow
-        import pyarrow.parquet
-    except ImportError:
-        raise missing_library(f"--format {format}", "pyarrow") from None
+    pyarrow = library("pyarrow", f"--format {format}")
+    parquet = library("pyarrow.parquet", f"--format {format}", "pyarrow")
     with selection.table() as table:
         types = {name: _column_type(selection, table, name, format) for name in table.columns}
         text = pyarrow.large_string()
         schema = pyarrow.schema([(name, text if t is None else t) for name, t in types.items()])
         if format == "parquet":
-            writer = pyarrow.parquet.ParquetWriter(file, schema, write_page_checksum=True)
+            writer = parquet.ParquetWriter(file, schema, write_page_checksum=True)
         else:
             options = pyarrow.ipc.IpcWriteOptions(compression="lz4")
             writer = pyarrow.ipc.new_file(file, schema, options=options)

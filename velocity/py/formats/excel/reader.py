@@ -10,12 +10,11 @@ from datetime import datetime, time
 from functools import cache
 from typing import IO, Any
 
-from velocity.py.formats.errors import InputError, not_found
+from velocity.py.formats.errors import InputError, library, not_found
 from velocity.py.formats.excel import sheets
 from velocity.py.formats.excel.workbooks import Cell, Range, Workbook, reporting_corruption
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.streams import missing_library
 
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 
@@ -32,10 +31,7 @@ _LEAP_DAY = 60  # 1900-02-29, which exists only in Excel
 
 def rows(file: IO[bytes], options: ReadOptions, notes: list[str]) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a sheet as documents, with their row numbers. Raises CorruptInputError."""
-    try:
-        import openpyxl  # noqa: F401
-    except ImportError:
-        raise missing_library("reading an Excel file", "openpyxl") from None
+    library("openpyxl", "reading an Excel file")
     with reporting_corruption():
         book = Workbook(file)
         sheet = _sheet(book, options.table)

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import IO, Any
 from zipfile import ZipFile, ZipInfo
 
-from velocity.py.formats.errors import InputError
+from velocity.py.formats.errors import InputError, library
 from velocity.py.formats.excel.workbooks import (
     AUTHOR,
     CELL_MAX,
@@ -19,7 +19,6 @@ from velocity.py.formats.excel.workbooks import (
     expands_too_much,
 )
 from velocity.py.formats.selection import EXACT_MAX, Selection, Table
-from velocity.py.formats.streams import missing_library
 from velocity.py.formats.tabular.cells import text_of
 
 TITLE_MAX = 31  # characters of a sheet's name
@@ -31,10 +30,7 @@ _NOT_IN_TITLE = re.compile(rf"[\\/*?:\[\]\t\n{_NOT_XML}]|^'|'$")
 
 def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
     """Write a sheet for each selection."""
-    try:
-        import openpyxl
-    except ImportError:
-        raise missing_library("--format xlsx", "openpyxl") from None
+    openpyxl = library("openpyxl", "--format xlsx")
     book = openpyxl.Workbook(write_only=True)
     book.properties.lastModifiedBy = AUTHOR
     try:

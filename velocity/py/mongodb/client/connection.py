@@ -1,12 +1,17 @@
-"""Connection: the driver in this process, and the time limit and errors of each call."""
+"""Connection: the driver in this process, and the time limit and errors of each call.
+
+Connecting checks that the deployment is suitable. A denied call names the missing privilege, where
+MongoDB's own message quotes the command.
+"""
 
 from __future__ import annotations
 
 import os
+import re
 import threading
 import time
 import weakref
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
 
@@ -16,6 +21,7 @@ from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import PyMongoError
 from pymongo.read_concern import ReadConcern
+from pymongo.server_type import SERVER_TYPE
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import (
@@ -27,7 +33,7 @@ from velocity._core.errors import (
 )
 from velocity._core.limits import check, timeout_error
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.mongodb.client import deployment, errors, privileges
+from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.client.driver import MAJORITY as MAJORITY
 from velocity.py.mongodb.client.driver import Client, Driver
@@ -40,11 +46,51 @@ from velocity.py.runtime.threads import released_on_fork
 StoredCollection = Collection[Stored]
 
 # Times in seconds.
+POLL = 0.002
 TIMEOUT_MAX = 24 * 3600.0
 UNLIMITED = 2e6  # and above; maxTimeMS has 31 bits
 
 _NO_LIMIT = nullcontext()
 _inherited: list[Driver] = []  # a parent's; freeing one would warn that it is not closed
+
+WIRE_VERSION_MIN = 21  # MongoDB 7.0
+
+
+# The actions that a command or the first stage of a pipeline requires, unless that is only `find`.
+_ACTIONS = {
+    "insert": ("insert",),
+    "update": ("update", "insert"),
+    "delete": ("remove",),
+    "findAndModify": ("find", "update", "insert", "remove"),
+    "create": ("createCollection",),
+    "createIndexes": ("createIndex",),
+    "drop": ("dropCollection",),
+    "dropIndexes": ("dropIndex",),
+    "shardCollection": ("enableSharding",),
+    "$changeStream": ("find", "changeStream"),
+    "$collStats": ("collStats",),
+    "$indexStats": ("indexStats",),
+    "$currentOp": ("inprog",),
+}
+_READS = ("find", "getMore", "count", "distinct", "explain", "aggregate")
+
+# Built-in roles, from the least powerful, with the actions that they add.
+_DATABASE_ROLES = {
+    "read": ("find", "changeStream", "collStats", "dbStats", "listCollections", "listIndexes"),
+    "readWrite": (
+        "insert", "update", "remove", "createCollection", "createIndex", "dropCollection",
+        "dropIndex",
+    ),
+    "dbAdmin": ("collMod", "compact", "validate"),
+}  # fmt: skip
+_ADMIN_ROLES = {
+    "clusterMonitor": (
+        "getParameter", "indexStats", "inprog", "listShards", "replSetGetStatus", "serverStatus",
+    ),
+    "enableSharding": ("enableSharding",),
+    "clusterManager": ("appendOplogNote",),
+}  # fmt: skip
+_ON_DATABASE = {"enableSharding", "indexStats"}.union(*_DATABASE_ROLES.values())
 
 
 class Connection:
@@ -84,16 +130,16 @@ class Connection:
     def _connect(self) -> None:
         client = self.client
         deadline = time.monotonic() + min(self.timeout, client.options.server_selection_timeout)
-        deployment.await_handshakes(client, self.location, deadline)
+        _await_handshakes(client, self.location, deadline)
         try:
-            with self.call(max(deadline - time.monotonic(), deployment.POLL)):
+            with self.call(max(deadline - time.monotonic(), POLL)):
                 hello = client.admin.command("hello")
-            self.is_sharded = deployment.is_sharded(client, self.location, hello)
+            self.is_sharded = _is_sharded(client, self.location, hello)
             if not self._url.has_credentials:
                 with self.call():  # requires a login if the server does, but no privilege
                     client.admin.command("refreshSessions", [])
         except UnavailableError as error:
-            raise deployment.unreachable(client, self.location, error) from None
+            raise _unreachable(client, self.location, error) from None
         except ValueError as error:
             if not str(error).startswith("SASLprep"):
                 raise
@@ -132,7 +178,7 @@ class Connection:
             errors.check_write_concern(reply)
             return reply
 
-    def call(self, seconds: float | None = None, *, writes: bool = False) -> Call:
+    def call(self, seconds: float | None = None, *, writes: bool = False) -> MongoOperation:
         """Limit the time of the driver calls in a block, and translate their errors.
 
         Args:
@@ -141,7 +187,7 @@ class Connection:
             writes: Whether the block sends a command that takes effect. If so, it must send no
                 other. Writes within a transaction do not count, but its commit does.
         """
-        return Call(self, self.timeout if seconds is None else seconds, writes)
+        return MongoOperation(self, self.timeout if seconds is None else seconds, writes)
 
     def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:
         ours = errors.translated(error, attempts)
@@ -157,13 +203,13 @@ class Connection:
                 f"{self.location} requires authentication. Put the credentials in the URL, as in "
                 "mongodb://user:password@host/database?authSource=admin"
             )
-        actions = privileges.actions_of(command)
+        actions = _actions_of(command)
         lacking: list[str] = []
         if len(actions) > 1:
             with suppress(PyMongoError), pymongo.timeout(self.timeout):
                 status = self.client.admin.command("connectionStatus", showPrivileges=True)
-                lacking = privileges.missing(actions, status, self.database.name)
-        return privileges.denied(lacking or actions, self.database.name)
+                lacking = _missing_actions(actions, status, self.database.name)
+        return _privilege_error(lacking or actions, self.database.name)
 
     def check_open(self) -> None:
         if self.closed:
@@ -191,7 +237,7 @@ def within_limit(call: AbstractContextManager[object]) -> Iterator[None]:
         raise
 
 
-class Call:
+class MongoOperation:
     """The block of `Connection.call`. It is a class because generators cost much more CPU time."""
 
     def __init__(self, connection: Connection, seconds: float, writes: bool) -> None:
@@ -237,3 +283,96 @@ class Call:
         self._calls.pop()
         if self._connection.closed:
             self._connection.close()
+
+
+def _await_handshakes(client: Client, location: str, deadline: float) -> None:
+    """Wait until one server has responded or all have failed.
+
+    Raises UnavailableError if they rejected the certificates, which the driver would only repeat.
+    """
+    while time.monotonic() < deadline:
+        servers = client.topology_description.server_descriptions().values()
+        if not servers or any(each.is_server_type_known for each in servers):
+            return
+        reasons = [errors.summary(each.error) for each in servers if each.error]
+        if len(reasons) == len(servers):
+            if all(re.search("certificate|alert", each, re.IGNORECASE) for each in reasons):
+                raise UnavailableError(
+                    f"the TLS handshake with {location} failed: {reasons[0]}. Check the host name, "
+                    "tlsCAFile and tlsCertificateKeyFile",
+                    "not-applied",
+                )
+            return
+        time.sleep(POLL)
+
+
+def _unreachable(client: Client, location: str, error: UnavailableError) -> Exception:
+    """Return the error for a deployment that did not respond, with the likely remedy."""
+    servers = client.topology_description.server_descriptions().values()
+    if servers and all(each.server_type == SERVER_TYPE.RSGhost for each in servers):
+        return _not_initiated(location)
+    remedy = ""
+    if re.search("connection closed|reset by peer|SSL", str(error)):
+        remedy = ". Check that tls and tlsCertificateKeyFile match what the server requires"
+    return UnavailableError(f"cannot connect to {location}: {error}{remedy}", "not-applied")
+
+
+def _is_sharded(client: Client, location: str, hello: Mapping[str, Any]) -> bool:
+    """Return whether the server is a router. Raises ConfigError if it is unsuitable."""
+    is_router = hello.get("msg") == "isdbgrid"
+    if hello.get("isreplicaset"):
+        raise _not_initiated(location)
+    if not is_router and "setName" not in hello:
+        raise ConfigError(
+            f"{location} is a standalone server, which has no transactions. Restart it with "
+            "--replSet rs0 and run rs.initiate() to make it a replica set, or connect to a sharded "
+            "cluster"
+        )
+    if hello["maxWireVersion"] < WIRE_VERSION_MIN:
+        raise ConfigError(f"{location} must run MongoDB 7.0 or later. Upgrade the server")
+    is_direct = client.topology_description.topology_type_name == "Single"
+    if is_direct and len(hello.get("hosts", ())) + len(hello.get("passives", ())) > 1:
+        raise ConfigError(
+            "directConnection must not be set for a replica set with several members, because a "
+            "secondary could return outdated documents. Remove it from the URL"
+        )
+    return bool(is_router)
+
+
+def _not_initiated(location: str) -> ConfigError:
+    return ConfigError(f"the replica set at {location} is not initiated. Run rs.initiate() on it")
+
+
+def _actions_of(command: str) -> tuple[str, ...]:
+    """Return the actions that a command may require. Most commands have one of their own name."""
+    is_read = command in _READS or command.startswith("$")
+    return _ACTIONS.get(command, ("find",) if is_read else (command,))
+
+
+def _missing_actions(actions: Iterable[str], status: Mapping[str, Any], database: str) -> list[str]:
+    """Return the actions that the reply to `connectionStatus` does not list for a database."""
+    granted: set[str] = set()
+    for privilege in status["authInfo"]["authenticatedUserPrivileges"]:
+        resource = privilege["resource"]
+        if resource.get("db", "") in ("", database) and not resource.get("collection"):
+            granted.update(privilege["actions"])
+    return [] if "anyAction" in granted else [each for each in actions if each not in granted]
+
+
+def _privilege_error(actions: Iterable[str], database: str) -> PermissionDeniedError:
+    """Return the error for missing actions, which names a role for each."""
+    by_remedy: dict[tuple[str, str], list[str]] = {}
+    for action in actions:
+        resource = f"database {database!r}" if action in _ON_DATABASE else "the cluster"
+        by_remedy.setdefault((resource, _role(action, database)), []).append(action)
+    lacks = " and ".join(f"{', '.join(each)} on {where}" for (where, _), each in by_remedy.items())
+    roles = " and ".join(role for _, role in by_remedy)
+    return PermissionDeniedError(f"the MongoDB user lacks the privilege {lacks}. Grant {roles}")
+
+
+def _role(action: str, database: str) -> str:
+    for roles, where in ((_DATABASE_ROLES, database), (_ADMIN_ROLES, "admin")):
+        for role, actions in roles.items():
+            if action in actions:
+                return f"the role {role} on {where!r}"
+    return "a role with that action"

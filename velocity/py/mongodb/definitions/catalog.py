@@ -24,7 +24,12 @@ from velocity._core.errors import (
 )
 from velocity._core.limits import remaining
 from velocity.py.api.outcomes import finishing, preparing
-from velocity.py.mongodb.client.connection import Call, Connection, StoredCollection, within_limit
+from velocity.py.mongodb.client.connection import (
+    Connection,
+    MongoOperation,
+    StoredCollection,
+    within_limit,
+)
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, RejectedError
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.definition import Definition, identity
@@ -84,7 +89,7 @@ class Catalog:
         is_recent = abs(time.time() - self._read_at[number]) < NAME_LEASE
         return is_recent and self._cache[number].name == name
 
-    def using(self, definition: Definition, call: Call | None = None) -> Use:
+    def using(self, definition: Definition, call: MongoOperation | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
         return Use(self, definition.number, call)
 
@@ -282,7 +287,7 @@ class Catalog:
 class Use:
     """The block of `Catalog.using`, and within it that of a call. It is a class for speed."""
 
-    def __init__(self, catalog: Catalog, number: int, call: Call | None) -> None:
+    def __init__(self, catalog: Catalog, number: int, call: MongoOperation | None) -> None:
         self._catalog, self._number, self._call = catalog, number, call
 
     def __enter__(self) -> None:

@@ -1,18 +1,28 @@
-"""Reads the results of a command in batches."""
+"""Reads the results of a query in batches, without missing or repeating a document.
+
+A concurrent write can move an index entry. A query that may use an index therefore reads a
+snapshot, which MongoDB keeps for only a few minutes. If it expires on a collection below the level
+quorum, the whole call is repeated on current data. Its queries then read the index of ids, in which
+no entry moves.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 import pymongo
 from pymongo.command_cursor import CommandCursor
 from pymongo.cursor import Cursor
 
+from velocity._core.errors import UnavailableError
+from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.connection import StoredCollection
+from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
-from velocity.py.mongodb.reads import snapshots
 from velocity.py.mongodb.reads.source import Source
 
 BATCH = 500  # documents in a reply; MongoDB also limits it to 16 MB
@@ -21,13 +31,21 @@ _AT_ONCE = 20  # documents that are taken from the driver in one call; a divisor
 # Sends a query to a collection, with further options.
 Start = Callable[[StoredCollection, dict[str, Any]], Cursor[Stored] | CommandCursor[Stored]]
 
+T = TypeVar("T")
+
+# The server's error codes: a snapshot is too old or unavailable, or precedes a migration. After
+# the first batch, a router reports only that the cursor is gone.
+_EXPIRED = {43, 239, 246, 250, 272}
+
+_is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
+
 
 def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Stored, None, None]:
     """Yield the documents of a query that filters or sorts by `paths`.
 
     Closing the generator closes the cursor on the server.
     """
-    with snapshots.reading(source, paths) as (documents, options):
+    with reading(source, paths) as (documents, options):
         with source.query():
             cursor = start(documents, options)
         try:
@@ -39,3 +57,38 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
             if cursor.alive:
                 with pymongo.timeout(source.connection.timeout):
                     cursor.close()
+
+
+class _ExpiredError(UnavailableError):
+    """A snapshot has expired, and the query can do without one."""
+
+
+def repeating(read: Callable[[], T]) -> T:
+    """Call `read`, and call it again without snapshots if one of them expires."""
+    try:
+        return read()
+    except _ExpiredError:
+        pass
+    token = _is_repeating.set(True)
+    try:
+        return read()
+    finally:
+        _is_repeating.reset(token)
+
+
+@contextmanager
+def reading(
+    source: Source, paths: Iterable[str]
+) -> Iterator[tuple[StoredCollection, dict[str, Any]]]:
+    """Enclose a query that filters or sorts by `paths`. Yield its collection and its options."""
+    if source.session is not None or source.definition.is_strong or set(paths) <= {ID}:
+        yield source.documents, {}
+    elif _is_repeating.get():
+        yield source.documents, {"hint": "_id_"}
+    else:
+        try:
+            yield source.connection.collection(source.definition.stored_name, "snapshot"), {}
+        except (UnavailableError, RejectedError) as error:
+            if getattr(error.__cause__, "code", None) not in _EXPIRED:
+                raise
+            raise _ExpiredError(str(error), "not-applied") from error

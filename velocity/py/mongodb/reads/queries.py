@@ -5,20 +5,21 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Mapping, Set
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
 
 from velocity._core.filter import Filter
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key, sorted_first
 from velocity.py.language.id_field import ID, names_id
+from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
 from velocity.py.mongodb.layout import Stored, decode_record, encode_name, has_position, unexpired
-from velocity.py.mongodb.reads import snapshots
-from velocity.py.mongodb.reads.cursors import BATCH, results
+from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix, translate_filter
 from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
@@ -27,6 +28,7 @@ from velocity.py.mongodb.reads.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.stage import check_sort
 
@@ -36,6 +38,10 @@ _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of o
 # The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
 # transaction, so a commit that repeats a query must not send such a sort again.
 _rejected_sorts: deque[tuple[int, Sort]] = deque(maxlen=256)
+
+_SLOW_PLAN = "full collection scan (MongoDB can evaluate no part of the filter)"
+
+_slow_logs: WeakKeyDictionary[Connection, deque[dict[str, Any]]] = WeakKeyDictionary()
 
 
 def find(
@@ -94,19 +100,19 @@ class Query:
 
     def count(self) -> int:
         """Return the number of matches."""
-        return snapshots.repeating(self._count)
+        return repeating(self._count)
 
     def _count(self) -> int:
         if not self.translation.exact:
             return sum(1 for _ in self._matches(Request()))
         source = self.source
-        reading = snapshots.reading(source, self.translation.query)
-        with reading as (documents, options), source.query():
+        snapshot = reading(source, self.translation.query)
+        with snapshot as (documents, options), source.query():
             return documents.count_documents(self.stored_filter, source.session, **options)
 
     def find(self) -> list[Record]:
         """Return the result. With a limit, at most skip + limit documents are kept in memory."""
-        return snapshots.repeating(self._find)
+        return repeating(self._find)
 
     def _find(self) -> list[Record]:
         if self.limit == 0:
@@ -123,7 +129,7 @@ class Query:
     def stream(self, names: Set[str] | None = None) -> Generator[Record, None, None]:
         """Yield the result, in constant memory if MongoDB can sort it.
 
-        With `names`, the records may lack all other fields. Read it in `snapshots.repeating`.
+        With `names`, the records may lack all other fields. Read it in `cursors.repeating`.
         """
         if (self.limit is not None and self.limit <= BATCH) or not self._can_stream():
             yield from self.find()
@@ -150,7 +156,7 @@ class Query:
         if any(has_position(path) for path, _ in self.order):
             return False
         source, query = self.source, {"$and": [self.stored_filter, sorted_differently(self.order)]}
-        with snapshots.reading(source, query) as (documents, options), source.query():
+        with reading(source, query) as (documents, options), source.query():
             return documents.find_one(query, {ID: 1}, session=source.session, **options) is None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
@@ -244,3 +250,23 @@ class Query:
 
 def _key(record: Record, order: Sort) -> bytes:
     return sort_key({**record.fields, ID: record.id}, order)
+
+
+def slow_queries(connection: Connection) -> list[dict[str, Any]]:
+    """Return the most recent slow queries of a connection, newest first."""
+    return [dict(entry) for entry in list(_slow_logs.get(connection, ()))]
+
+
+@contextmanager
+def logged_if_slow(query: Query, call: str) -> Iterator[None]:
+    """Log the query that the block runs, if the client has to examine every document."""
+    began = time.monotonic()
+    try:
+        yield
+    finally:
+        if not query.translation.exact and not query.translation.query:
+            source, seconds = query.source, time.monotonic() - began
+            sort = list(query.order) or None
+            name = source.definition.name
+            entry = report_slow_query(name, call, seconds, query.filter, sort, _SLOW_PLAN)
+            _slow_logs.setdefault(source.connection, deque(maxlen=SLOW_KEPT)).appendleft(entry)
