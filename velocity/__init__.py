@@ -122,7 +122,8 @@ if TYPE_CHECKING:
         VerifyReport,
     )
     from velocity.py.records.search_hit import SearchHit
-    from velocity.py.schema.definition import Field, FieldType, Schema
+    from velocity.py.schema.definition import Field, Schema
+    from velocity.py.schema.field_type import FieldType
     from velocity.py.server.serve import serve
 
 __version__ = "0.2.0"
@@ -218,7 +219,7 @@ _MODULE_OF = {
     "CopyReport": "records.copying",
     "Cursor": "api.cursor",
     "Field": "schema.definition",
-    "FieldType": "schema.definition",
+    "FieldType": "schema.field_type",
     "Grant": "config.access",
     "Health": "records.results",
     "IndexInfo": "records.index_info",

@@ -9,7 +9,8 @@ import pytest
 from support.threads import run_threads
 from velocity import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos import File, Snapshot
-from velocity.py.colonyos.storage.store import Step, now
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import now
 
 
 def add_file(adapter, label, name, colonyname="c"):

@@ -7,7 +7,7 @@ import pytest
 from support.colonyos.records import put_record
 from velocity import ConflictError
 from velocity.py.colonyos.storage import store
-from velocity.py.colonyos.storage.store import Step
+from velocity.py.colonyos.storage.step import Step
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ from bench.harness.data import Access, Zipf, document, document_id, pairs
 from bench.harness.tables import VELOCITY, counted, microseconds, table
 from bench.harness.timing import collector_off
 from bench.workloads.cache.hit_ratios import mixed
-from velocity.py.config.sizes import size_of
+from velocity.py.config.values import size_of
 
 PEERS = ("cachetools", "cachebox", "theine", "diskcache")
 MEMORY, DOCUMENTS, ACCESSES = "1MB", 30_000, 150_000

@@ -18,7 +18,7 @@ from typing import IO, Any
 from velocity._core.engine import BackupReader, Engine, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.config.settings import path_setting
+from velocity.py.config.values import path_setting
 from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 

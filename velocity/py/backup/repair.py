@@ -21,7 +21,7 @@ from velocity._core.errors import (
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.backup.create import Progress
 from velocity.py.backup.restore import fill, is_done, new_directory
-from velocity.py.config.settings import path_setting
+from velocity.py.config.values import path_setting
 from velocity.py.records.results import RepairReport
 
 

@@ -25,7 +25,7 @@ from velocity._core.errors import (
 )
 from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.backup.verify import verify
-from velocity.py.config.settings import path_setting
+from velocity.py.config.values import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built

@@ -9,7 +9,7 @@ from velocity._core.engine import verify_directory
 from velocity._core.errors import CorruptionError, DatabaseLockedError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.backup.create import open_backup
-from velocity.py.config.settings import path_setting
+from velocity.py.config.values import path_setting
 from velocity.py.records.results import VerifyReport
 
 PARTS = "eventual", "journal", "replicated"  # the engines of a cluster node

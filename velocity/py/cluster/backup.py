@@ -21,7 +21,8 @@ from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.cluster.state.last_write_wins import APPLIED
 from velocity.py.cluster.state.replica_backend import stage
-from velocity.py.config.settings import Config, path_setting
+from velocity.py.config.settings import Config
+from velocity.py.config.values import path_setting
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode

@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
-from velocity.py.config.sizes import size_of
+from velocity.py.config.values import path_setting as path_setting
+from velocity.py.config.values import reject, size_of
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 
 if TYPE_CHECKING:
@@ -39,12 +40,8 @@ IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
 _PATH_OR_NONE = "a path, or None for an in-memory database"
 
 
-def _reject(name: str, value: object, allowed: str) -> NoReturn:
-    raise ConfigError(f"{name} must be {allowed}, got {value!r:.80}")
-
-
 def _cluster(cluster: Any) -> ClusterConfig:
-    from velocity.py.config.cluster import cluster_setting  # imports this module
+    from velocity.py.config.cluster import cluster_setting  # slow to import
 
     return cluster_setting(cluster)
 
@@ -86,29 +83,17 @@ def _enum(kind: type[_E], name: str, value: object) -> _E:
 def _number(name: str, value: object, maximum: float, allowed: str) -> float:
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        _reject(name, value, allowed)
+        reject(name, value, allowed)
     if not (0 < value <= maximum) or not math.isfinite(value):
-        _reject(name, value, allowed)
+        reject(name, value, allowed)
     return value
 
 
 def _integer(name: str, value: object, maximum: int, allowed: str) -> int:
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= maximum:
-        _reject(name, value, allowed)
+        reject(name, value, allowed)
     return value
-
-
-def path_setting(name: str, value: object, allowed: str = "a path") -> str:
-    """Return a path as a str. Raises ConfigError for the setting `name`."""
-    if not isinstance(value, (str, bytes, os.PathLike)):
-        _reject(name, value, allowed)
-    path = os.fsdecode(value)
-    if not path or "\0" in path:
-        _reject(name, value, "a non-empty path without null bytes")
-    if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
-        return os.path.expanduser(path)
-    return path
 
 
 def _cache_size(value: object) -> float:
@@ -137,7 +122,7 @@ def _query_timeout(value: object) -> float | None:
 def flag_setting(name: str, value: object) -> bool:
     value = plain(value)
     if not isinstance(value, bool):
-        _reject(name, value, "True or False")
+        reject(name, value, "True or False")
     return value
 
 
@@ -145,7 +130,7 @@ def seconds_setting(name: str, value: object) -> float:
     """Return a timeout in seconds. Raises ConfigError for the setting `name`."""
     value = plain(value)
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not value >= 0:
-        _reject(name, value, "a non-negative number of seconds")
+        reject(name, value, "a non-negative number of seconds")
     return value
 
 
@@ -318,7 +303,7 @@ class Config:
             known = [field.name for field in fields(self)]
             raise unknown_name_error(ConfigError, f"unknown setting {name!r:.80}", name, known)
         if default is not None and not callable(default):
-            _reject("default", default, "a callable or None")
+            reject("default", default, "a callable or None")
         directory = _directory(data_dir)
         on_disk = sync_writes or read_only or not create  # these imply a directory
         if _is_memory(directory, storage_mode) and not on_disk:

@@ -36,7 +36,7 @@ from velocity._core.errors import (
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import MEGABYTE, Config
-from velocity.py.config.sizes import shown, warn_of_unit
+from velocity.py.config.values import shown, warn_of_unit
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all

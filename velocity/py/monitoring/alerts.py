@@ -18,7 +18,7 @@ from velocity._core.engine import Engine, check_memory
 from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
-from velocity.py.config.sizes import shown
+from velocity.py.config.values import shown
 
 if TYPE_CHECKING:
     from velocity.py.records.results import Level

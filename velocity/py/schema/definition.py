@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from enum import Enum
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
@@ -17,45 +16,13 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar
 from velocity.py.runtime.aliases import SchemaAliases
+from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
 FIELDS_MAX = 1000
-
-
-class FieldType(str, Enum):
-    """The type of a schema field.
-
-    A type can also be given by name, in any case: `"int"` or `"INT"`.
-
-    Attributes:
-        STRING: A `str`.
-        INT: A 64-bit `int`. A `float` with an integral value is converted. A `bool` is rejected.
-        FLOAT: A `float`. An `int` is converted if a float can represent it exactly.
-        BOOL: A `bool`.
-        TIME: A timezone-aware `datetime`. An RFC 3339 string with a time zone is converted.
-        BYTES: A `bytes` value.
-        ARRAY: A `list` with elements of any type. A `tuple` is converted.
-        OBJECT: A `dict` with values of any type.
-    """
-
-    STRING = "string"
-    INT = "int"
-    FLOAT = "float"
-    BOOL = "bool"
-    TIME = "time"
-    BYTES = "bytes"
-    ARRAY = "array"
-    OBJECT = "object"
-
-    def __str__(self) -> str:
-        return self.name
-
-    @classmethod
-    def _missing_(cls, value: object) -> FieldType | None:
-        return cls.__members__.get(value.upper()) if isinstance(value, str) else None
 
 
 # The core numbers the types in this order.

@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
-from velocity.py.schema.definition import FieldType
+from velocity.py.schema.field_type import FieldType
 from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 

@@ -41,7 +41,8 @@ from velocity.py.records.results import (
 )
 from velocity.py.records.search_hit import SearchHit
 from velocity.py.records.staleness import Stale, stale
-from velocity.py.schema.definition import FieldType, Schema
+from velocity.py.schema.definition import Schema
+from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX

@@ -16,7 +16,8 @@ from velocity.py.colonyos.processes.attributes import (
 )
 from velocity.py.colonyos.storage.collections import Index
 from velocity.py.colonyos.storage.pieces import remove_in_pieces
-from velocity.py.colonyos.storage.store import Data, Step, Store, add_indexes, ago, checked_count
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, add_indexes, ago, checked_count
 
 # Created by the first removal in batches, so that other databases do not maintain it.
 OLD_WORK = Index("retention", ("submissiontime",), where={"state": SUCCESS})

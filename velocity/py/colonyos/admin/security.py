@@ -5,7 +5,8 @@ from __future__ import annotations
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.scheduling.pauses import PAUSED
 from velocity.py.colonyos.storage.collections import LAYOUTS
-from velocity.py.colonyos.storage.store import Step, Store, check_texts
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store, check_texts
 
 _SERVER = "server"  # the id of the document that holds the server's id
 

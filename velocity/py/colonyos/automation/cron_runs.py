@@ -16,7 +16,8 @@ from velocity.py.colonyos.automation.crons import cron_of
 from velocity.py.colonyos.constants import FAILED, SUCCESS, ZERO_TIME
 from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.serialization.json_time import utc
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_text
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Cron

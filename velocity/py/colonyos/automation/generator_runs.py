@@ -20,7 +20,8 @@ from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.serialization.json_values import write_json
 from velocity.py.colonyos.storage.sequence import is_node
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_texts
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Generator, GeneratorArg

@@ -17,9 +17,9 @@ from velocity.py.colonyos.storage.documents import (
     first_where,
     update_by_id,
 )
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     check_texts,

@@ -7,7 +7,8 @@ from typing import Any
 from velocity.py.colonyos.automation.crons import cron_document
 from velocity.py.colonyos.processes.documents import new_process
 from velocity.py.colonyos.processes.lazy import process_of
-from velocity.py.colonyos.storage.store import Data, Step, now
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, now
 from velocity.py.colonyos.types.automation import Cron
 from velocity.py.colonyos.types.blueprint import Blueprint, HandlerSpec
 from velocity.py.colonyos.types.process import Process

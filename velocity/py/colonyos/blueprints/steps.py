@@ -35,7 +35,8 @@ from velocity.py.colonyos.blueprints.reconciliation import (
 from velocity.py.colonyos.blueprints.validation import check_spec
 from velocity.py.colonyos.identity.locations import location_document
 from velocity.py.colonyos.serialization.json_values import comparable
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked, id_or_new
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked, id_or_new
 from velocity.py.colonyos.types.blueprint import Blueprint, BlueprintHistory, HandlerSpec
 from velocity.py.colonyos.types.identity import Location
 from velocity.py.colonyos.types.process import Process

@@ -15,9 +15,9 @@ from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError
 from velocity.py.colonyos.processes.holders import held
 from velocity.py.colonyos.storage.documents import by_id, count_where, remove_where
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     ago,
     check_texts,

@@ -14,9 +14,9 @@ from velocity.py.colonyos.content.file_labels import at_or_below, is_at_or_below
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.documents import all_where, count_where, first_where, remove_where
 from velocity.py.colonyos.storage.sequence import FILES, counter
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_texts,
     checked,

@@ -15,9 +15,9 @@ from velocity.py.colonyos.automation.generators import remove_generators_of
 from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.scheduling.pauses import set_paused
 from velocity.py.colonyos.storage.pieces import remove_in_pieces
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     check_texts,

@@ -15,9 +15,9 @@ from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, RUNNING,
 from velocity.py.colonyos.identity.unique_ids import change_id, take_id
 from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     check_texts,

@@ -18,7 +18,8 @@ from velocity.py.colonyos.identity.executors import (
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked_int
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked_int
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.types.identity import Executor
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.errors import DuplicateKeyError, NotFoundError
-from velocity.py.colonyos.storage.store import Step
+from velocity.py.colonyos.storage.step import Step
 
 _TAKEN = "ids"  # the id of the document that counts the ids taken
 

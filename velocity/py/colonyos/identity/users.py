@@ -12,9 +12,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, UniqueError
 from velocity.py.colonyos.identity.unique_ids import change_id, take_id
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     check_texts,

@@ -19,9 +19,9 @@ from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identifiers import attribute_id
 from velocity.py.colonyos.processes.holders import held
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     check_texts,

@@ -6,7 +6,8 @@ from typing import NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
-from velocity.py.colonyos.storage.store import Step, Store
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store
 
 _FIELD = "channelserver"  # absent until the first entry
 

@@ -10,7 +10,8 @@ from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, 
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.attributes import remove_attributes_of
 from velocity.py.colonyos.processes.holders import check_outside_graphs
-from velocity.py.colonyos.storage.store import Step, Store, check_text, check_texts, checked
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store, check_text, check_texts, checked
 
 _OUTSIDE_GRAPHS = {"processgraphid": ""}
 _IN_GRAPHS = {"processgraphid": {"$gt": ""}}

@@ -8,7 +8,8 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING, WAITING, ZERO_TIME
-from velocity.py.colonyos.storage.store import Data, Step
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data
 
 
 def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> int:

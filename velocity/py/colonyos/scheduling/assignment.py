@@ -25,7 +25,8 @@ from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
-from velocity.py.colonyos.storage.store import Data, Step, check_text, checked, now
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import (
     fail_for_input,

@@ -9,7 +9,8 @@ from velocity.py.colonyos.constants import RUNNING, WAITING, ZERO_TIME
 from velocity.py.colonyos.processes.transitions import put_in_state
 from velocity.py.colonyos.scheduling.assignment import _executor
 from velocity.py.colonyos.storage.collections import CLAIMABLE
-from velocity.py.colonyos.storage.store import Step, Store, now
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 

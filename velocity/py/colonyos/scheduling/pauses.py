@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import json
 
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_text
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_text
 
 PAUSED = "paused"  # the id of the document that holds the names
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from velocity.py.cluster.spanning import SpanningTransaction
-from velocity.py.colonyos.storage.store import Step
+from velocity.py.colonyos.storage.step import Step
 
 
 class ClusterStep(Step, SpanningTransaction):

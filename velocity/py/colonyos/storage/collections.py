@@ -18,7 +18,8 @@ from typing import Any
 
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.records.enums import Consistency
-from velocity.py.schema.definition import FieldType, Schema
+from velocity.py.schema.definition import Schema
+from velocity.py.schema.field_type import FieldType
 
 INT, FLOAT, BOOL, TIME = FieldType.INT, FieldType.FLOAT, FieldType.BOOL, FieldType.TIME
 STRING, ARRAY, OBJECT = FieldType.STRING, FieldType.ARRAY, FieldType.OBJECT

@@ -15,7 +15,7 @@ from velocity._core.document import Document
 from velocity._core.errors import ConflictError
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.colonyos.storage.store import Step
+from velocity.py.colonyos.storage.step import Step
 
 PIECE = 256  # documents in one batch
 PARTS = 16  # into which a piece is split after a conflict

@@ -29,13 +29,13 @@ from velocity._core.errors import (
 from velocity._core.suggestions import similar
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.transaction import Transaction
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS, Index, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import is_node, sequence_of
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
@@ -91,55 +91,6 @@ class Data:
         # collection costs more than the query that it would save.
         in_engine = isinstance(self.db._handle("attributes"), QueryBase)
         self.possible_attributes: Sized = self.attributes if in_engine else [None]
-
-
-class Step(Transaction):
-    """A transaction whose queries do not conflict with writes to other documents."""
-
-    def __enter__(self) -> Step:
-        super().__enter__()
-        return self
-
-    def get(self, collection: str, id: str, default: Any = None) -> Any:
-        """Like Transaction.get, but return the default for an invalid id."""
-        try:
-            return super().get(collection, id, default)
-        except SchemaError:
-            return default
-
-    def find_committed(
-        self,
-        collection: str,
-        filter: Mapping[str, Any],
-        sort: str | list[str] | None = None,
-        limit: int | None = None,
-    ) -> list[Document]:
-        """Return the committed matches, and record each as if it had been read by id.
-
-        A document that starts to match before the commit is not detected: it is ordered after this
-        step.
-        """
-        found = self._db.collection(collection).find(filter, sort=sort, limit=limit).documents
-        for document in found:
-            self.remember(collection, document)
-        return found
-
-    def remember(self, collection: str, document: Document) -> None:
-        """Have the commit check that a document, found outside of this step, has not changed."""
-        self._record_read(collection, document)
-
-    def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
-        """Delete the current matches, or all documents, and return their ids.
-
-        Use only filters on immutable fields. The commit does not check that the documents still
-        match, so concurrent writers cannot starve a large step.
-        """
-        handle = self._db.collection(collection)
-        found = list(handle) if filter is None else [each.id for each in handle.find(filter)]
-        ids = [id for id in found if not self._has_deleted(collection, id)]
-        for id in ids:
-            self._delete(collection, id)
-        return ids
 
 
 class Store:

@@ -13,7 +13,8 @@ from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.transitions import STATE_NAMES
-from velocity.py.colonyos.storage.store import Data, Step, Store, check_texts, checked, now
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import spec_in_workflow
 

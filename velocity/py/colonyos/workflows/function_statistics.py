@@ -8,7 +8,8 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.processes.lifecycle import durations
-from velocity.py.colonyos.storage.store import Data, Step
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data
 
 
 def count_call(data: Data, step: Step, process: Document, moment: datetime) -> None:

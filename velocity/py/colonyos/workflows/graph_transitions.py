@@ -15,7 +15,8 @@ from velocity.py.colonyos.constants import FAILED, RUNNING, WAITING
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of, stored_process
 from velocity.py.colonyos.processes.transitions import failed, put_in_state
-from velocity.py.colonyos.storage.store import Data, Step
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Data
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graphs import graph_of, put_graph_in_state
 

@@ -24,9 +24,9 @@ from velocity.py.colonyos.processes.documents import texts
 from velocity.py.colonyos.processes.finders import checked_limit
 from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.processes.transitions import after
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     check_text,
     checked,

@@ -26,9 +26,9 @@ from velocity.py.colonyos.processes.lifecycle import (
     require_found,
 )
 from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
-    Step,
     Store,
     add_indexes,
     check_text,

@@ -1,10 +1,13 @@
-"""Human-readable sizes: a number in the setting's own unit, or a string such as "64MB"."""
+"""Values that several settings share: paths, and sizes such as "64MB"."""
 
 from __future__ import annotations
 
 import logging
 import os
 import re
+from typing import NoReturn
+
+from velocity._core.errors import ConfigError
 
 logger = logging.getLogger("velocity")
 
@@ -49,3 +52,19 @@ def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
             shown(memory),
             name,
         )
+
+
+def reject(name: str, value: object, allowed: str) -> NoReturn:
+    raise ConfigError(f"{name} must be {allowed}, got {value!r:.80}")
+
+
+def path_setting(name: str, value: object, allowed: str = "a path") -> str:
+    """Return a path as a str. Raises ConfigError for the setting `name`."""
+    if not isinstance(value, (str, bytes, os.PathLike)):
+        reject(name, value, allowed)
+    path = os.fsdecode(value)
+    if not path or "\0" in path:
+        reject(name, value, "a non-empty path without null bytes")
+    if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
+        return os.path.expanduser(path)
+    return path

@@ -1,0 +1,59 @@
+"""Step: the transaction in which the adapter changes several documents."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import SchemaError
+from velocity.py.api.transaction import Transaction
+
+
+class Step(Transaction):
+    """A transaction whose queries do not conflict with writes to other documents."""
+
+    def __enter__(self) -> Step:
+        super().__enter__()
+        return self
+
+    def get(self, collection: str, id: str, default: Any = None) -> Any:
+        """Like Transaction.get, but return the default for an invalid id."""
+        try:
+            return super().get(collection, id, default)
+        except SchemaError:
+            return default
+
+    def find_committed(
+        self,
+        collection: str,
+        filter: Mapping[str, Any],
+        sort: str | list[str] | None = None,
+        limit: int | None = None,
+    ) -> list[Document]:
+        """Return the committed matches, and record each as if it had been read by id.
+
+        A document that starts to match before the commit is not detected: it is ordered after this
+        step.
+        """
+        found = self._db.collection(collection).find(filter, sort=sort, limit=limit).documents
+        for document in found:
+            self.remember(collection, document)
+        return found
+
+    def remember(self, collection: str, document: Document) -> None:
+        """Have the commit check that a document, found outside of this step, has not changed."""
+        self._record_read(collection, document)
+
+    def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
+        """Delete the current matches, or all documents, and return their ids.
+
+        Use only filters on immutable fields. The commit does not check that the documents still
+        match, so concurrent writers cannot starve a large step.
+        """
+        handle = self._db.collection(collection)
+        found = list(handle) if filter is None else [each.id for each in handle.find(filter)]
+        ids = [id for id in found if not self._has_deleted(collection, id)]
+        for id in ids:
+            self._delete(collection, id)
+        return ids
