@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # `update` is not a dict's
+class EmbeddedCollection(EmbeddedQueries, Collection):  # type: ignore[misc]  # `update` differs
     """A collection of an engine in this process."""
 
     __slots__ = ("_backend",)
