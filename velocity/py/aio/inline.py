@@ -14,6 +14,7 @@ from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
 from velocity.py.api.backend import Backend, Op
 from velocity.py.api.filtered_writes import as_written
+from velocity.py.api.methods import METHODS
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.runtime.runner import Runner
 
@@ -74,8 +75,12 @@ class InlineEventualCollection(InlineCollection):
 
     __slots__ = ()
 
-    compare_and_swap = delete = delete_many = pop = setdefault = _decline
-    find_one_and_delete = find_one_and_update = _decline
+    setdefault = _decline
+
+
+for _method in METHODS.values():
+    if _method.writes_documents and (_method.atomic or _method.removes):
+        setattr(InlineEventualCollection, _method.name, _decline)
 
 
 class InlineRunner(Runner):

@@ -13,7 +13,6 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from functools import partial
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.limits import Limits
@@ -28,6 +27,7 @@ from velocity.py.runtime.runner import Runner
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection
 
+L = TypeVar("L", Job, Lock)
 T = TypeVar("T")
 
 
@@ -63,7 +63,16 @@ def _field(name: str) -> Any:
     return property(lambda self: getattr(self._sync, name), doc=f"See `Job.{name}`.")
 
 
-class AsyncJob(AsyncWrapper[Job]):
+class _Leased(AsyncWrapper[L]):
+    __slots__ = ()
+
+    async def __aexit__(self, *error: Any) -> None:
+        """End a `with` block, even if the task is cancelled before a thread is free."""
+        if not exit_inline(self, *error):
+            await revocable_claim(partial(self._runner.wait, self._sync.__exit__, *error))
+
+
+class AsyncJob(_Leased[Job]):
     """The asyncio version of `Job`, with the same attributes.
 
     An `async with` block settles it as a `with` block does, and releases it if the task is
@@ -88,14 +97,6 @@ class AsyncJob(AsyncWrapper[Job]):
         self._sync.__enter__()
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        await _exit(self, kind, error, trace)
-
     done = writes(Job.done)
     """Complete the job. See `Job.done`."""
     retry = writes(Job.retry)
@@ -106,12 +107,6 @@ class AsyncJob(AsyncWrapper[Job]):
     """Make the job ready again, without counting this attempt. See `Job.release`."""
     extend = writes(Job.extend)
     """Begin a new lease from now. See `Job.extend`."""
-
-
-async def _exit(wrapper: AsyncWrapper[Job | Lock], *error: Any) -> None:
-    """End a `with` block, even if the task is cancelled before a thread is free."""
-    if not exit_inline(wrapper, *error):
-        await revocable_claim(partial(wrapper._runner.wait, wrapper._sync.__exit__, *error))
 
 
 class AsyncQueue(AsyncWrapper[Queue]):
@@ -228,7 +223,7 @@ class AsyncQueue(AsyncWrapper[Queue]):
     """Remove the delayed and the ready jobs. See `Queue.purge`."""
 
 
-class AsyncLock(AsyncWrapper[Lock]):
+class AsyncLock(_Leased[Lock]):
     """The asyncio version of `Lock`, as returned by `db.lock(name)`, for an `async with` block.
 
     Give each task its own. An `acquire` that is cancelled does not keep the lock.
@@ -242,14 +237,6 @@ class AsyncLock(AsyncWrapper[Lock]):
     async def __aenter__(self) -> AsyncLock:
         await self.acquire()
         return self
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        await _exit(self, kind, error, trace)
 
     @property
     def name(self) -> str:

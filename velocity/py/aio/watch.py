@@ -13,7 +13,6 @@ import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from queue import SimpleQueue
-from types import TracebackType
 from typing import Any
 
 from velocity._core.engine import detect_fork
@@ -118,12 +117,7 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
             raise
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *exception: object) -> None:
         self._end()
 
     def __aiter__(self) -> AsyncWatch:

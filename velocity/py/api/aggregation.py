@@ -114,18 +114,14 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     pipeline = plain(pipeline, collection._backend.default)
 
     def results() -> list[Fields]:
-        with closing(_results(collection, pipeline)) as documents:
+        with closing(stream(collection, pipeline)) as documents:
             return list(held(documents))
 
     return collection._repeatable(results)
 
 
 def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
-    """Run a pipeline and yield its results."""
-    return _results(collection, plain(pipeline, collection._backend.default))
-
-
-def _results(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
+    """Run a pipeline whose values have been converted, and yield its results."""
     database = _Collections(collection)
     try:
         rows, rest = PipelineInput(collection, database.compile(pipeline), database).start()

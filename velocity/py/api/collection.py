@@ -1301,15 +1301,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             raise SchemaError(
                 f"id must be a string, got {request!r:.80} ({type(request).__name__})"
             )
-        return self.compare_and_swap(
-            request.key,
-            request.expected,
-            request.value,
-            request.expected_version,
-            request.replace,
-            request.ttl,
-            consistency,
-        )
+        swap = request.expected, request.value, request.expected_version, request.replace
+        return self.compare_and_swap(request.key, *swap, request.ttl, consistency)
 
     def _find(self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any) -> QueryResult:
         filter = self._plain_filter(filter)

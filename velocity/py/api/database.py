@@ -13,10 +13,9 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import timedelta
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
 
-from velocity._core.engine import CASResult, QueryResult, begin_transaction
+from velocity._core.engine import QueryResult, begin_transaction
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
@@ -27,19 +26,17 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Capabilities
 from velocity.py.api.collection import Collection
-from velocity.py.api.handles import CollectionEntries, ProxyCollection
+from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.local_backends import backend_for_config
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.signatures import GetByName, NamedMethod, PopByName, method_signature
-from velocity.py.api.tracing import Tracer
 from velocity.py.api.transaction import DirectTransaction, Transaction
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.records.enums import Consistency
@@ -55,7 +52,7 @@ if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.operation import BatchOperation
     from velocity.py.records.query import Query
-    from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+    from velocity.py.records.results import Compare, Health, Stats, TransactResult
     from velocity.py.schema.definition import Schema
 
 P = ParamSpec("P")
@@ -136,12 +133,7 @@ class VelocityDB:
         self._check_open()
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self.close()
 
     def __repr__(self) -> str:
@@ -822,23 +814,8 @@ class VelocityDB:
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
-
-    @forwarder
-    def compare_and_swap(
-        self,
-        collection: str,
-        id: str | CASRequest,
-        expected: Fields | None = None,
-        value: Fields | None = None,
-        expected_version: int | None = None,
-        replace: bool = False,
-        ttl: TimeToLive | None = None,
-        consistency: Consistency | str | None = None,
-    ) -> CASResult:
-        """Write a document if it is as expected. See `Collection.compare_and_swap`."""
-        return self.collection(collection).compare_and_swap(
-            id, expected, value, expected_version, replace, ttl, consistency
-        )
+    compare_and_swap = _by_name(Collection.compare_and_swap)
+    """Write a document if it is as expected. See `Collection.compare_and_swap`."""
 
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Return the indexes of the named collection. See `Collection.indexes`."""

@@ -11,8 +11,7 @@ from velocity._core.errors import ConflictError, QueryError
 from velocity._core.foreign import Default, plain
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
-from velocity.py.api.batch import WRITES, apply_plain, checked, perform
-from velocity.py.api.batch_transaction import BatchTransaction
+from velocity.py.api.batch import WRITES, BatchTransaction, apply_plain, checked, perform
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare, TransactResult
 from velocity.py.values.equality import fields_match, is_object
