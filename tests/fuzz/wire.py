@@ -109,8 +109,8 @@ def queue(data):
     with velocity.open() as db:
         jobs = db.queue("jobs")
         jobs.put_many(range(3))
-        jobs._channel.store.put([["a", {"topic": "t", "priority": 0, "body": 0}]], 0, 0, 0)
-        assert jobs._channel.store.claim(["t"], 1, 10**12, 0, 7, False)
+        jobs._state.store.put([["a", {"topic": "t", "priority": 0, "body": 0}]], 0, 0, 0)
+        assert jobs._state.store.claim(["t"], 1, 10**12, 0, 7, False)
         with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
             raw.greet()
             raw.send(3, CALL, data)

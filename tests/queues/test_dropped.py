@@ -49,10 +49,10 @@ def test_a_queue_ends_with_its_collection(handles, end):
     db, other = handles
     queue = db.queue("jobs")
     queue.put("old")
-    job, store = queue.claim(), weakref.ref(queue._channel.store)  # the renewal thread holds it
+    job, store = queue.claim(), weakref.ref(queue._state.store)  # the renewal thread holds it
     with ThreadPoolExecutor(1) as threads:
         waiting = threads.submit(pytest.raises, velocity.NotFoundError, queue.claim, wait=DEADLINE)
-        eventually(lambda: queue._channel._waits)
+        eventually(lambda: queue._state._waits)
         ENDS[end](db, other)
         waiting.result()
     del waiting
@@ -70,5 +70,5 @@ def test_a_rejected_rename_keeps_the_queue(handles):
     db.create_collection("taken")
     with pytest.raises(velocity.DuplicateKeyError):
         db.rename_collection("jobs", "taken")
-    assert db.queue("jobs")._channel is queue._channel
+    assert db.queue("jobs")._state is queue._state
     assert queue.put(1) and queue.claim().done()

@@ -196,7 +196,7 @@ def test_waiting_workers_get_each_job_once(queue):
 def test_closing_the_database_ends_a_wait(db, queue):
     with ThreadPoolExecutor() as pool:
         waits = [pool.submit(queue.claim, "a", wait=None), pool.submit(queue.wait, queue.put(1))]
-        eventually(lambda: len(queue._channel._waits) == 2)
+        eventually(lambda: len(queue._state._waits) == 2)
         db.close()
         for each in waits:
             assert isinstance(each.exception(DEADLINE), velocity.DatabaseClosedError)

@@ -37,7 +37,7 @@ def test_a_cancelled_claim_keeps_no_job(scratch):
     async def main():
         async with scratch.open_async() as db:
             queue = await db.queue("jobs", lease=HOUR)
-            waits = queue._sync._channel._waits
+            waits = queue._sync._state._waits
             idle = asyncio.create_task(queue.claim(wait=None))
             await asyncio.to_thread(eventually, lambda: waits)
             idle.cancel()

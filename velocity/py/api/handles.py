@@ -20,7 +20,7 @@ from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
-    from velocity.py.api.queue.channel import QueueState
+    from velocity.py.api.queue.state import QueueState
 
 
 class CollectionHandle(Collection):

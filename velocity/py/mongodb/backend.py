@@ -12,7 +12,7 @@ from pymongo.client_session import ClientSession
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import NotFoundError, PermissionDeniedError, collection_dropped_error
-from velocity.py.api.backend import Capabilities, Op, unsupported
+from velocity.py.api.backend import SEARCH_CONDITIONS, Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
 from velocity.py.api.registry import ConnectOptions
@@ -224,7 +224,7 @@ class MongoBackend(StorageBackend):
         def without_searches() -> Iterator[Op]:
             for op in ops:
                 kind, collection, *_, expected = op
-                if kind in writes.ON_COLLECTION:
+                if kind in SEARCH_CONDITIONS:
                     searches.setdefault(collection._number, []).extend(cast(Searches, expected))
                     op = kind, collection, None, None, None, 0
                 yield op

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import SchemaError, UnavailableError, UniqueError
-from velocity.py.api.backend import Op
+from velocity.py.api.backend import SEARCH_CONDITIONS, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.storage.pending import definition_of, with_violations
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from velocity.py.storage.backend import StorageBackend
 
 ATTEMPTS_MIN = 10  # before the timeout may end a batch that keeps conflicting
-
-ON_COLLECTION = ("unchanged", "unwritten")  # conditions on the change count
 
 
 def apply(
@@ -96,7 +94,7 @@ def _evaluate(
         first, ids = touched.setdefault(collection._number, (collection, {}))
         if collection.name != first.name:  # handles from before and after a rename
             backend.entry_of(collection)
-        if id is not None and kind not in ON_COLLECTION:
+        if id is not None and kind not in SEARCH_CONDITIONS:
             ids[id] = None
     parts = {}
     for number, (collection, ids) in touched.items():
@@ -145,7 +143,7 @@ class _Part:
     def staged_op(self, op: Op) -> tuple[str, CollectionBase, str | None, Any, Any, int | None]:
         """Translate the expected stamp into one that holds in the stage only if it holds here."""
         kind, _, id, fields, ttl, expected = op
-        if kind in ON_COLLECTION:
+        if kind in SEARCH_CONDITIONS:
             self._max_change_count = self.entry.change_count
             holds = expected == self.entry.change_count
             kind, expected = "unchanged", self._staged.change_count + (not holds)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
 from velocity.py.api.queue.arguments import SECONDS_MIN, duration, integer
-from velocity.py.api.queue.channel import QueueState
 from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.state import QueueState
 from velocity.py.api.queue.store import ORDER, TIMED
 from velocity.py.config.settings import consistency_setting, flag_setting
 from velocity.py.records.enums import Consistency
@@ -40,8 +40,8 @@ def open_queue(
     most = 0 if max_attempts is None else integer("max_attempts", max_attempts, 1, ConfigError)
     keep = math.inf if keep is None else duration("keep", keep, 0, ConfigError)
     level = None if consistency is None else consistency_setting("consistency", consistency)
-    channel = _channel(db, name, level, flag_setting("create", create))
-    return Queue(channel, db.collection(name), lease, most, keep)
+    state = _state(db, name, level, flag_setting("create", create))
+    return Queue(state, db.collection(name), lease, most, keep)
 
 
 def list_queues(db: VelocityDB) -> list[str]:
@@ -53,7 +53,7 @@ def list_queues(db: VelocityDB) -> list[str]:
     return names
 
 
-def _channel(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> QueueState:
+def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> QueueState:
     _reject_eventual(name, level)
     try:
         jobs = db._handle(name)

@@ -207,7 +207,7 @@ class Job:
         if self._lost is not None:
             return False
         granted = steady_clock()
-        if not self._queue._channel.change(self.id, self._token, {}, length, 0):
+        if not self._queue._state.change(self.id, self._token, {}, length, 0):
             return self._ended(False)
         self._lease = Lease(self._renewer, self.id, self._token, length, granted)
         self._length = length
@@ -216,7 +216,7 @@ class Job:
     def _settle(self, fields: dict[str, Any] | None, delay: int, ttl: int) -> bool:
         if self._lost is not None:
             return False
-        return self._ended(self._queue._channel.change(self.id, self._token, fields, delay, ttl))
+        return self._ended(self._queue._state.change(self.id, self._token, fields, delay, ttl))
 
     def _ended(self, held: bool) -> bool:
         if self._lost is None or held:  # of two threads that settle it, one succeeds
@@ -237,7 +237,7 @@ def job_of_receipt(queue: Queue, receipt: str) -> Job:
             raise ValueError
     except (TypeError, ValueError):
         raise QueryError(f"receipt must be the receipt of a job, got {receipt!r:.80}") from None
-    store = queue._channel.store
+    store = queue._state.store
     document = store.jobs.get(id)
     held = document is not None and is_held(document, token, store.time())
     fields = {} if document is None else document.to_dict()

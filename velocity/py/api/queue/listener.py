@@ -12,29 +12,29 @@ from collections.abc import Sequence
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, VelocityError
 from velocity._core.limits import Limits
-from velocity.py.api.queue.channel import QueueState
+from velocity.py.api.queue.state import QueueState
 from velocity.py.runtime.threads import native_lock
 
 
 class _Pipe:
     """A pipe, and the thread that waits for jobs while the pipe is empty."""
 
-    def __init__(self, channel: QueueState, topics: list[str]) -> None:
-        self._channel, self._topics, self._limits = channel, topics, Limits()
-        is_ready = channel.wait(topics, 0, self._limits)
+    def __init__(self, state: QueueState, topics: list[str]) -> None:
+        self._state, self._topics, self._limits = state, topics, Limits()
+        is_ready = state.wait(topics, 0, self._limits)
         self.readable, self._writable = os.pipe()
         self._lock, self._empty = native_lock(), threading.Event()
         self._empty.set()
         if is_ready:
             self._fill()
-        channel.listeners.add(self._after_claim)
+        state.listeners.add(self._after_claim)
         # Under gevent this is a greenlet, which may use the program's connections.
         threading.Thread(target=self._run, name="velocity-listener", daemon=True).start()
 
     def _run(self) -> None:
         while self._empty.wait() and not self._limits.cancelled:
             with contextlib.suppress(VelocityError):  # the next claim reports it
-                self._channel.wait(self._topics, math.inf, self._limits)
+                self._state.wait(self._topics, math.inf, self._limits)
             self._fill()
 
     def _fill(self) -> None:
@@ -47,7 +47,7 @@ class _Pipe:
         if self._empty.is_set() or (topics and self._topics and {*topics}.isdisjoint(self._topics)):
             return
         with contextlib.suppress(VelocityError):  # the claim must return its jobs
-            if took_all or not self._channel.wait(self._topics, 0, Limits()):
+            if took_all or not self._state.wait(self._topics, 0, Limits()):
                 self._drain()
 
     def _drain(self) -> None:
@@ -58,7 +58,7 @@ class _Pipe:
 
     def close(self) -> None:
         detect_fork()
-        self._channel.listeners.discard(self._after_claim)
+        self._state.listeners.discard(self._after_claim)
         self._limits.cancel()
         with self._lock:
             os.close(self.readable)
@@ -76,8 +76,8 @@ class Listener:
     listener of its own.
     """
 
-    def __init__(self, channel: QueueState, topics: list[str]) -> None:
-        self._pipe = _Pipe(channel, topics)
+    def __init__(self, state: QueueState, topics: list[str]) -> None:
+        self._pipe = _Pipe(state, topics)
         self._close = weakref.finalize(self, self._pipe.close)
         self._close.atexit = False
 

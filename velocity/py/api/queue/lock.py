@@ -89,7 +89,7 @@ class Lock:
         self, wait: Seconds | None, renew: bool, limits: Limits | None = None
     ) -> list[Job]:
         queue, name = self._locks(), self._name
-        if queue._channel.jobs.get(name) is None:  # it stays forever, to preserve the fence
+        if queue._state.jobs.get(name) is None:  # it stays forever, to preserve the fence
             queue.put(None, topic=name, id=name)
         if jobs := queue._claim(1, name, wait, None, renew, limits):
             self._job, self._pid = jobs[0], os.getpid()

@@ -25,9 +25,9 @@ from velocity.py.api.queue.arguments import (
     job_fields,
     timing,
 )
-from velocity.py.api.queue.channel import Backoff, QueueState, new_job_id
 from velocity.py.api.queue.job import Job, JobInfo, job_of_receipt
 from velocity.py.api.queue.listener import Listener
+from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -51,9 +51,9 @@ class Queue:
     """
 
     def __init__(
-        self, channel: QueueState, jobs: Collection, lease: int, max_attempts: int, keep: float
+        self, state: QueueState, jobs: Collection, lease: int, max_attempts: int, keep: float
     ) -> None:
-        self._channel, self._jobs = channel, jobs
+        self._state, self._jobs = state, jobs
         self._lease, self._max_attempts, self._keep = lease, max_attempts, keep
 
     def __repr__(self) -> str:
@@ -102,7 +102,7 @@ class Queue:
         """
         id = new_job_id() if id is None else id
         jobs = [[id, job_fields(body, topic, priority)]]
-        return id if self._channel.store.put(jobs, *timing(delay, at, ttl)) else None
+        return id if self._state.store.put(jobs, *timing(delay, at, ttl)) else None
 
     def put_many(
         self,
@@ -132,7 +132,7 @@ class Queue:
         fields, times = job_fields(None, topic, priority), timing(delay, at, ttl)
         jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": body}] for body in bodies]
         if jobs:
-            self._channel.store.put(jobs, *times)
+            self._state.store.put(jobs, *times)
         return [id for id, _ in jobs]
 
     # --- workers ---
@@ -189,18 +189,18 @@ class Queue:
         limits: Limits | None = None,
     ) -> list[Job]:
         """Cancelling `limits` ends a wait, but never a claim, whose jobs would be left held."""
-        channel, names, backoff = self._channel, checked_topics(topics), None
+        state, names, backoff = self._state, checked_topics(topics), None
         length = self._lease if lease is None else duration("lease", lease, SECONDS_MIN)
         end = deadline("wait", wait) if wait != 0 else 0.0
-        renewer = channel.renewer() if renew else None
+        renewer = state.renewer() if renew else None
         while True:
             granted = steady_clock()
-            token, claimed = channel.claim(names, count, length, self._max_attempts)
+            token, claimed = state.claim(names, count, length, self._max_attempts)
             if claimed or time.monotonic() >= end:
                 return [Job(self, each, token, length, granted, renewer) for each in claimed]
             backoff, limits = backoff or Backoff(), limits or Limits()
             backoff.pause(end)
-            if not channel.wait(names, end, limits):
+            if not state.wait(names, end, limits):
                 return []
 
     def job(self, receipt: str) -> Job:
@@ -219,7 +219,7 @@ class Queue:
         Args:
             topics: A topic or several. None means all.
         """
-        return Listener(self._channel, checked_topics(topics))
+        return Listener(self._state, checked_topics(topics))
 
     # --- inspection and administration ---
 
@@ -229,7 +229,7 @@ class Queue:
         Args:
             id: The job's id.
         """
-        return inspection.current_info(self._channel.store, id)
+        return inspection.current_info(self._state.store, id)
 
     def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo | None:
         """Wait until a job is done or dead, and return its state.
@@ -245,8 +245,8 @@ class Queue:
         return self._wait(id, timeout, Limits())
 
     def _wait(self, id: str, timeout: Seconds | None, limits: Limits) -> JobInfo | None:
-        channel, end = self._channel, deadline("timeout", timeout)
-        return channel.interruptibly(limits, inspection.final_info, channel.store, id, end)
+        state, end = self._state, deadline("timeout", timeout)
+        return state.interruptibly(limits, inspection.final_info, state.store, id, end)
 
     def counts(self, topic: str | None = None) -> dict[str, int]:
         """Return the number of jobs that are `delayed`, `ready`, `held`, `done` and `dead`.
@@ -257,7 +257,7 @@ class Queue:
         Args:
             topic: Count only this topic. None counts all.
         """
-        return inspection.counts(self._channel.store, _in_topic(topic))
+        return inspection.counts(self._state.store, _in_topic(topic))
 
     def oldest_age(self, topic: str | None = None) -> float:
         """Return the seconds for which the oldest ready job has been ready, or 0 if none is.
@@ -265,7 +265,7 @@ class Queue:
         Args:
             topic: Consider only this topic. None considers all.
         """
-        return inspection.oldest_age(self._channel.store, _in_topic(topic))
+        return inspection.oldest_age(self._state.store, _in_topic(topic))
 
     def cancel(self, id: str) -> bool:
         """Remove a delayed, ready or dead job. Return False if it is held, done or missing.
@@ -274,8 +274,8 @@ class Queue:
             id: The job's id.
         """
         removable = {"_id": checked_id(id), "state": {"$in": ["delayed", "ready", "dead"]}}
-        self._channel.promote()
-        return self._channel.jobs.find_one_and_delete(removable) is not None
+        self._state.promote()
+        return self._state.jobs.find_one_and_delete(removable) is not None
 
     def revive(self, id: str) -> bool:
         """Make a dead job ready, with all its attempts. Return False unless it was dead.
@@ -284,10 +284,10 @@ class Queue:
             id: The job's id.
         """
         dead = {"_id": checked_id(id), "state": "dead"}
-        self._channel.promote()
-        now = self._channel.store.time()
+        self._state.promote()
+        now = self._state.store.time()
         ready = {"state": "ready", "attempts": 0, "due": now, "sequence": now}
-        return self._channel.jobs.find_one_and_update(dead, ready) is not None
+        return self._state.jobs.find_one_and_update(dead, ready) is not None
 
     def purge(self, topic: str | None = None) -> int:
         """Remove the delayed and the ready jobs, and return their number.
@@ -296,10 +296,10 @@ class Queue:
             topic: Remove only those of this topic. None removes all.
         """
         pending = {"state": {"$in": ["delayed", "ready"]}, **_in_topic(topic)}
-        self._channel.promote()
+        self._state.promote()
         total, removed = 0, math.inf
         while removed >= PURGE_BATCH:
-            total += (removed := self._channel.jobs.delete_where(pending, limit=PURGE_BATCH))
+            total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
         return total
 
 

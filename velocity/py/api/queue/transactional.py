@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConflictError, QueryError
 from velocity.py.api.queue.arguments import SECOND, job_fields, timing
-from velocity.py.api.queue.channel import new_job_id
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.state import new_job_id
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _join(tx: Transaction, queue: Queue) -> None:
     tx._check_active()
-    if queue._channel.db() is not tx._db:
+    if queue._state.db() is not tx._db:
         raise QueryError(
             f"queue {queue.name!r} belongs to another database handle. Begin the transaction on "
             "the handle that opened the queue"
@@ -35,7 +35,7 @@ def enqueue(
     job_id: str = new_job_id() if id is None else id
     if tx.contains(queue.name, job_id):
         return None
-    store = queue._channel.store
+    store = queue._state.store
     fields = store.new_job(fields, store.time(), delay, at)
     tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
     return job_id
@@ -88,7 +88,7 @@ def _completions(tx: Transaction) -> list[Op]:
 
 def _completions_in(tx: Transaction, queue: Queue, jobs: list[Job]) -> list[Op]:
     """Read all jobs in one call, so that the commit can fit between two renewals."""
-    store, handle = queue._channel.store, tx._handle(queue.name)
+    store, handle = queue._state.store, tx._handle(queue.name)
     documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
     ops: list[Op] = []
     for job, document in zip(jobs, documents):
