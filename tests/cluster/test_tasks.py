@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 
 import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.cluster.nodes import Nodes
 from support.pauses import paused_raft
-from support.waiting import eventually, run_async
+from support.waiting import DEADLINE, eventually, run_async
 from velocity import aio
 from velocity.py.aio.database import AsyncVelocityDB
 from velocity.py.runtime.runner import Runner
@@ -108,3 +110,41 @@ def test_writes_of_one_loop_iteration_share_a_log_entry(tmp_path):
         run_async(write(db))
         stamps = sorted(each._stamp for each in jobs.scan())
         assert stamps == list(range(stamps[0], stamps[0] + 20))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stop", [Nodes.stop, Nodes.kill])
+def test_writes_of_tasks_and_threads_apply_once_across_a_restart(tmp_path, stop):
+    unknown, begun, restarted = [], set(), asyncio.Event()
+
+    async def work(jobs, id, put):
+        version, is_last = 0, False
+        while not is_last:
+            is_last = restarted.is_set()
+            try:
+                assert await put(id, {}) == (version := version + 1)
+            except velocity.UnavailableError as error:
+                assert error.outcome == "unknown"
+                unknown.append(id)
+                stored = await jobs.put(id, {})
+                assert stored - version in (1, 2)
+                version = stored
+            begun.add(id)
+
+    async def restart():
+        await asyncio.to_thread(eventually, lambda: len(begun) == TASKS)
+        await asyncio.to_thread(stop, nodes, "n1")
+        await asyncio.to_thread(nodes.start, "n1")
+        restarted.set()
+
+    async def main():
+        async with aio.connect(nodes.address("n1"), timeout=DEADLINE) as db:
+            jobs = await db.create_collection("jobs", consistency="strong")
+            await jobs.put("a", {})
+            puts = [jobs.put] * (TASKS - 3) + [partial(asyncio.to_thread, jobs._sync.put)] * 3
+            await asyncio.gather(restart(), *(work(jobs, f"{n}", p) for n, p in enumerate(puts)))
+
+    with Nodes(tmp_path) as nodes:
+        nodes.start("n1")
+        run_async(main())
+    assert stop is Nodes.kill or not unknown

@@ -6,7 +6,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -77,7 +77,10 @@ def opened(way, tmp_path):
 
 
 def is_round_trip(way, name):
-    """Whether this attribute, which cannot be awaited, is fetched from the server."""
+    """Whether this attribute, which cannot be awaited, is fetched from the server.
+
+    The manual lists these with their awaitable forms, which have cases of their own.
+    """
     fetched = [
         "schema",
         "change_count",
@@ -101,10 +104,8 @@ def cases():
 
 
 @pytest.mark.parametrize(("kind", "name"), list(cases()))
-def test_call(request, way, opened, kind, name):
-    if blocks := is_round_trip(way, name):
-        reason = "it cannot be awaited, and a client fetches it with a blocking call"
-        request.applymarker(pytest.mark.xfail(reason=reason, raises=LoopBlockedError, strict=True))
+def test_call(way, opened, kind, name):
+    blocks = is_round_trip(way, name)
 
     async def main():
         async with opened() as (scene, obstruct):
@@ -112,6 +113,20 @@ def test_call(request, way, opened, kind, name):
             refusals = [velocity.ConfigError] if name == "cluster" else []  # there is no cluster
             with obstruct(EXPECTED if blocks else PATIENCE), suppress(*refusals):
                 await finish(call())
+
+    with pytest.raises(LoopBlockedError) if blocks else nullcontext():
+        run(main())
+
+
+def test_the_awaitable_forms_return_the_values_of_the_properties(opened):
+    async def main():
+        async with opened() as (scene, _):
+            db, typed = scene.db, await scene.typed()
+            await db.evolve(scene.name, velocity.Schema(scene.name).add_field("n", "int"))
+            assert (await db.fetch_config(), await db.fetch_owner()) == (db.config, db.owner)
+            for items in (typed, typed.untyped):
+                assert await items.fetch_change_count() == items.change_count
+                assert (await items.fetch_schema()).to_dict() == items.schema.to_dict()
 
     run(main())
 
@@ -129,16 +144,15 @@ def test_a_blocking_call_is_detected_at_any_step(opened, awaits):
     run(main())
 
 
-@pytest.mark.xfail(
-    reason="a decorator cannot be awaited, and this one creates its collection at once",
-    raises=LoopBlockedError,
-    strict=True,
-)
-def test_applying_the_memoize_decorator(opened):
+def test_applying_the_memoize_decorator_blocks_unless_it_runs_in_a_thread(opened):
+    """A decorator cannot be awaited, and this one creates its collection at once."""
+
     async def main():
         async with opened() as (scene, obstruct):
-            with obstruct(EXPECTED):
+            with pytest.raises(LoopBlockedError), obstruct(EXPECTED):
                 scene.db.memoize(main, collection=scene.name)
+            with obstruct():
+                await asyncio.to_thread(scene.db.memoize, main, collection=f"{scene.name}_2")
 
     run(main())
 

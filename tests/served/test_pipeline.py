@@ -37,7 +37,9 @@ def outcomes(requests):
 
 
 def respond(server, frames):
-    server.recv(2 * len(framed(0, CALL, b"")), socket.MSG_WAITALL)
+    requests = Connection(server, "client", int)
+    server.settimeout(DEADLINE)
+    assert [requests.receive().request for _ in range(2)] == [3, 4]
     server.sendall(frames)
     server.close()
 

@@ -46,7 +46,7 @@ from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
-from velocity.py.api.methods import Timeout
+from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
@@ -60,7 +60,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
 from velocity.py.rpc.backend import RpcCollection
-from velocity.py.rpc.requests import BY_ONE_ID, WRITES, fast_arguments
+from velocity.py.rpc.requests import BY_ONE_ID, WRITES, request_for
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 
@@ -144,10 +144,18 @@ class AsyncCollection(AsyncWrapper[Collection]):
         """A counter that increases with every change to this collection."""
         return self._sync.change_count
 
+    async def fetch_change_count(self) -> int:
+        """Return `change_count` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.change_count)
+
     @property
     def schema(self) -> Schema | None:
         """A copy of the collection's schema, or None. Use `evolve` to change it."""
         return self._sync.schema
+
+    async def fetch_schema(self) -> Schema | None:
+        """Return `schema` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.schema)
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncCollection {self.name!r}, {self.consistency.value}>"
@@ -338,8 +346,10 @@ class ReplicatedRunner(Runner):
     def send(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
-        fast = fast_arguments(name, args, kwargs) if name in WRITES and name in BY_ONE_ID else None
-        return None if fast is None else self._documents.request_in_task(self, name, *fast)
+        if name not in WRITES or name not in BY_ONE_ID:
+            return None
+        _, _, _, fast, _ = request_for(of, METHODS[name], args, kwargs)
+        return None if fast is None else self._documents.request_in_task(self, *fast)
 
 
 def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
@@ -408,6 +418,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """The settings of the database. For a client, those of the server."""
         return self._sync.config
 
+    async def fetch_config(self) -> Config:
+        """Return `config` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.config)
+
     @property
     def capabilities(self) -> Capabilities:
         """The optional features that this database's backend supports."""
@@ -422,6 +436,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     def owner(self) -> int | None:
         """The process id of the data directory's owner, or None if it has none or is unknown."""
         return self._sync.owner
+
+    async def fetch_owner(self) -> int | None:
+        """Return `owner` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.owner)
 
     @property
     def cluster(self) -> AsyncCluster:

@@ -54,8 +54,11 @@ class RemoteRunner(Runner):
         reads = method.only_reads([*args, *kwargs.values()])
         if (loop_pool := self._loops.current(self._pool)) is None:
             return await self._exchange(None, method, payload, reads)
-        async with loop_pool.slots:
+        await loop_pool.slots.acquire()
+        try:
             return await self._exchange(loop_pool, method, payload, reads)
+        finally:
+            loop_pool.slots.release()
 
     async def _exchange(
         self,
@@ -149,12 +152,14 @@ class RemoteCollectionRunner(RemoteRunner):
         if name not in BY_ONE_ID and not _can_send(args, kwargs):
             return None
         request = request_for(self._handle, METHODS[name], args, kwargs)
-        method, _, _, fast, decode = request
+        method, args, kwargs, fast, decode = request
         if fast is not None and fast[0] != EDIT:
             return self._request(*fast) if decode is None else self._perform(request)
         if name in BY_ONE_ID and not _can_send(args, kwargs):
             return None
-        return self._perform(request) if method.push_down else None
+        if fast is None and decode is None:
+            return self._call(method, args, kwargs) if method.push_down else None
+        return self._perform(request)
 
     async def _perform(self, request: Request) -> Any:
         """Like RpcCollection._intercept."""

@@ -259,10 +259,18 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
         """A counter that increases with every change to this collection."""
         return self._sync.change_count
 
+    async def fetch_change_count(self) -> int:
+        """Return `change_count` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.change_count)
+
     @property
     def schema(self) -> Schema | None:
         """A copy of the collection's schema, or None. Use `evolve` to change it."""
         return self._sync.schema
+
+    async def fetch_schema(self) -> Schema | None:
+        """Return `schema` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.schema)
 
     async def indexes(self) -> list[IndexInfo]:
         """Return the collection's indexes, in the order in which they were created."""

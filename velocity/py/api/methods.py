@@ -301,7 +301,8 @@ def operation_of(method: Method, args: Sequence[Any]) -> Method:
 
 def method_names(**columns: object) -> frozenset[str]:
     """Return the names of the methods that have these values in their columns."""
-    return frozenset(each.name for each in _TABLE if columns.items() <= vars(each).items())
+    rows = (row for row in _TABLE if all(getattr(row, key) == columns[key] for key in columns))
+    return frozenset(row.name for row in rows)  # vars(row) would slow every later attribute access
 
 
 # The Raft log also carries the writes of eventual collections. No client may send this call.

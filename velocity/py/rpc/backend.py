@@ -255,13 +255,15 @@ class RpcCollection(CollectionHandle):
         if not kwargs and method.name in UNCHANGED and not method.bounded:  # needs no conversion
             return self._documents.request(method.name, args, kwargs)
         method, args, kwargs, fast, decode = request_for(self, method, args, kwargs)
-        try:
-            if fast is not None:
-                result = self._documents.request(*fast)
-        except EditDeclinedError:
-            fast = None
-        if fast is None:
-            result = super()._intercept(method, function, args, kwargs)
+        if fast is not None:
+            try:
+                result = self._documents.request(fast[0], fast[1], fast[2])
+                return result if decode is None else decode(result)
+            except EditDeclinedError:
+                pass
+        if not method.push_down:
+            return function(self, *args, **kwargs)
+        result = self._backend.send(method, self, args, kwargs)
         return result if decode is None else decode(result)
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:

@@ -1,6 +1,6 @@
 """Turns a collection's call into its request and the decoder of its result, for threads and tasks.
 
-The converters have the names and parameters of their methods, so that a TypeError reads the same.
+The converters have the names and parameters of their methods, which a TypeError then reports.
 """
 
 from __future__ import annotations
@@ -39,17 +39,23 @@ def request_for(
 
     If there is such a form, it is sent instead, unless the server declines it as an EDIT.
     """
-    name, decode = method.name, None
+    name, fast, decode = method.name, None, None
     if name in _REWRITTEN:
         name, args, kwargs, decode = _REWRITTEN[name](collection, *args, **kwargs)
         method = METHODS[name]
-    if method.fast_path and not (method.bounded and remaining() is not None):  # it has no timeout
-        if (fast := fast_arguments(name, args, kwargs)) is not None:
-            return method, args, kwargs, (name, fast[0], fast[1]), decode
-        if name == "update" and collection._documents.edits:
-            if (edit := _edit_arguments(*args, **kwargs)) is not None:
-                return method, args, kwargs, (EDIT, edit, {}), decode
-    return method, args, kwargs, None, decode
+    if name in _CONVERTED:
+        fast = _CONVERTED[name](*args, **kwargs)
+        if fast is not None and fast[0] == EDIT and not collection._documents.edits:
+            fast = None
+    elif method.fast_path and kwargs.get("consistency") is None:
+        if not method.bounded or remaining() is None:  # the fast path carries no timeout
+            fast = name, args, kwargs and _without_unset(kwargs)
+    return method, args, kwargs, fast, decode
+
+
+def _without_unset(kwargs: dict[str, Any]) -> dict[str, Any]:
+    unset = {name for name in ("consistency", "ttl") if kwargs.get(name) is None}
+    return {name: value for name, value in kwargs.items() if name not in unset}
 
 
 def add(_: Collection, /, fields: Any, *, ttl: Any = None, consistency: Any = None) -> _Rewritten:
@@ -93,21 +99,8 @@ def find(
     return "find", (filter, sort, limit, offset, fields), options, decode
 
 
-def fast_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-    """The arguments for DocumentCalls.request, or None if the call cannot take the fast path."""
-    if name in _CONVERTED:
-        converted = _CONVERTED[name](*args, **kwargs)
-        return None if converted is None else (converted, {})
-    if name not in UNCHANGED or kwargs.get("consistency") is not None:
-        return None
-    if not kwargs:
-        return args, kwargs
-    unset = {key for key in ("consistency", "ttl") if kwargs.get(key) is None}
-    return args, {key: value for key, value in kwargs.items() if key not in unset}
-
-
 def method_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
-    """The inverse: the fast path's `update` takes the time to live by position."""
+    """Undo the conversion for the fast path, whose `update` takes the time to live by position."""
     if name != "update":
         return args, kwargs
     return args[:2], {} if args[2] is None else {"ttl": args[2]}
@@ -115,18 +108,11 @@ def method_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -
 
 def update(
     id: Any, fields: Any, *, ttl: Any = None, array_filters: Any = None, consistency: Any = None
-) -> tuple[Any, ...] | None:
-    computed = isinstance(fields, (list, tuple)) or has_operators(fields)
-    if computed or array_filters is not None or consistency is not None:
+) -> FastRequest | None:
+    if array_filters is not None or consistency is not None:
         return None
-    return id, fields, ttl
-
-
-def _edit_arguments(
-    id: Any, fields: Any, *, ttl: Any = None, array_filters: Any = None, consistency: Any = None
-) -> tuple[Any, ...] | None:
-    """Convert the arguments of an update with operators for an EDIT, or return None."""
-    return (id, fields, ttl) if array_filters is None and consistency is None else None
+    computed = isinstance(fields, (list, tuple)) or has_operators(fields)
+    return EDIT if computed else "update", (id, fields, ttl), {}
 
 
 def compare_and_swap(
@@ -137,20 +123,20 @@ def compare_and_swap(
     replace: Any = False,
     ttl: Any = None,
     consistency: Any = None,
-) -> tuple[Any, ...] | None:
+) -> FastRequest | None:
     wanted = (expected, value, expected_version, replace, ttl)
     if isinstance(id, CASRequest) and wanted[:3] == (None, None, None):
         wanted = (id.expected, id.value, id.expected_version, id.replace, id.ttl)
         id, value = id.key, id.value
     if consistency is not None or (value is None and type(id) is not str):
         return None
-    return id, *wanted
+    return "compare_and_swap", (id, *wanted), {}
 
 
 _REWRITTEN: dict[str, Callable[..., _Rewritten]] = {
     each.__name__: each for each in (add, find, get, pop)
 }
-_CONVERTED: dict[str, Callable[..., tuple[Any, ...] | None]] = {
+_CONVERTED: dict[str, Callable[..., FastRequest | None]] = {
     "update": update,
     "compare_and_swap": compare_and_swap,
 }
