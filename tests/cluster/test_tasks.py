@@ -126,6 +126,7 @@ def test_writes_of_tasks_and_threads_apply_once_across_a_restart(tmp_path, stop)
             except velocity.UnavailableError as error:
                 assert error.outcome == "unknown"
                 unknown.append(id)
+                await restarted.wait()  # a dying process closes its connections one by one
                 stored = await jobs.put(id, {})
                 assert stored - version in (1, 2)
                 version = stored
